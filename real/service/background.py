@@ -22,7 +22,7 @@ def start(command: Sequence[str], output: Path, is_up: Callable[[], bool], timeo
     """Start `command` in a new session, appending its output to the file `output`.  Return its pid once `is_up()` is true.
 
     Raises:
-        ServiceError: The process exited, or was not up within `timeout` seconds.
+        ServiceError: The process exited, or was not up within `timeout` seconds.  After an exit, the message is its last line of output.
     """
     with output.open("ab") as file:
         begin = file.tell()
@@ -31,7 +31,9 @@ def start(command: Sequence[str], output: Path, is_up: Callable[[], bool], timeo
     while not is_up():
         if process.poll() is not None:
             printed = output.read_bytes()[begin:].decode("utf-8", "replace").strip()
-            raise ServiceError(printed.rpartition("\n")[2] or f"the process ended with code {process.returncode}; see {output}")
+            if not printed:
+                raise ServiceError(f"the process ended with code {process.returncode} and wrote nothing to {output}; is that disk full?")
+            raise ServiceError(printed.rpartition("\n")[2])
         if time.monotonic() > until:
             raise ServiceError(f"process {process.pid} has been started, but does not answer after {timeout:g} s; see {output}")
         time.sleep(LOOK)

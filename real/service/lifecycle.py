@@ -37,6 +37,7 @@ def locked(path: Path) -> Iterator[None]:
 
     Raises:
         ServiceError: Another process holds the lock.
+        OSError: The file cannot be written.
     """
     descriptor = os.open(path, os.O_RDWR | os.O_CREAT, 0o600)
     try:
@@ -45,11 +46,21 @@ def locked(path: Path) -> Iterator[None]:
         except BlockingIOError:
             holder = os.read(descriptor, 20).decode("ascii", "replace").strip()
             raise ServiceError(f"{path.parent} is in use by process {holder or 'unknown'}: stop that one first") from None
-        os.ftruncate(descriptor, 0)
-        os.pwrite(descriptor, f"{os.getpid()}\n".encode(), 0)
+        _write_pid(descriptor, path)
         yield
     finally:
         os.close(descriptor)
+
+
+def _write_pid(descriptor: int, path: Path) -> None:
+    """Overwrite the file in place.  Emptying it first would free its block, which a full disk may not give back."""
+    line = f"{os.getpid()}\n".encode()
+    try:
+        os.pwrite(descriptor, line, 0)
+        os.ftruncate(descriptor, len(line))
+    except OSError as error:
+        error.filename = os.fspath(path)
+        raise
 
 
 async def run_service(program: Program, host: ServiceHost, address: Address, ready: Callable[[], None]) -> signal.Signals | None:

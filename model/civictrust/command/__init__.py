@@ -15,7 +15,7 @@ from collections.abc import Sequence
 from importlib import import_module
 from importlib.util import find_spec
 
-from .arguments import BAD_INPUT, FAILED, INTERRUPTED, UNKNOWN, parse
+from .arguments import BAD_INPUT, FAILED, INTERRUPTED, PREFIX, UNKNOWN, parse
 
 __all__ = ["main"]
 
@@ -27,7 +27,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     except SystemExit as ended:  # argparse: help was shown, or the usage was wrong
         return int(ended.code or 0)
     if find_spec("fcntl") is None:
-        print("civictrust: this system has no POSIX file locks: run it on Linux, or in WSL on Windows", file=sys.stderr)  # noqa: T201
+        print(f"{PREFIX}this system has no POSIX file locks: run it on Linux, or in WSL on Windows", file=sys.stderr)  # noqa: T201
         return BAD_INPUT
     try:
         command = import_module(f".{options.module}", __package__)
@@ -43,6 +43,6 @@ def main(arguments: Sequence[str] | None = None) -> int:
         sentence = describe_expected_error(error)
         if sentence is None:
             raise
-        print(f"civictrust: {escape(sentence)}", file=sys.stderr)  # noqa: T201
+        print(f"{PREFIX}{escape(sentence)}", file=sys.stderr)  # noqa: T201
         return FAILED if isinstance(error, UnhealthyError) else UNKNOWN if unknown(error) else BAD_INPUT
     return code

@@ -9,9 +9,12 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NoReturn
 
-__all__ = ["BAD_INPUT", "ELECTION_TIMEOUT", "FAILED", "GOOD", "INTERRUPTED", "UNKNOWN", "parse"]
+__all__ = ["BAD_INPUT", "ELECTION_TIMEOUT", "FAILED", "GOOD", "INTERRUPTED", "PREFIX", "UNKNOWN", "parse"]
 
 GOOD, FAILED, UNKNOWN, BAD_INPUT, INTERRUPTED = 0, 1, 2, 3, 130
+
+PREFIX = "civictrust: "
+"""The start of an error message."""
 
 ELECTION_TIMEOUT = 0.3
 """The default and least value of `serve --election-timeout`, in seconds."""

@@ -2,7 +2,12 @@
 
 from __future__ import annotations
 
-__all__ = ["BadInputError", "UnhealthyError", "UnknownOutcomeError", "describe_expected_error", "unknown"]
+import errno
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+__all__ = ["BadInputError", "UnhealthyError", "UnknownOutcomeError", "describe_expected_error", "name_folder_in_errors", "unknown"]
 
 
 class BadInputError(ValueError):
@@ -34,8 +39,25 @@ def describe_expected_error(error: BaseException) -> str | None:
     if isinstance(leaf, expected):
         return str(leaf)
     if isinstance(leaf, OSError):
-        return f"{leaf.filename}: {leaf.strerror}" if leaf.filename else str(leaf.strerror or leaf)
+        return _describe_os_error(leaf)
     return None
+
+
+def _describe_os_error(error: OSError) -> str:
+    cause = f"{error.filename}: {error.strerror}" if error.filename else str(error.strerror or error)
+    if error.errno in (errno.ENOSPC, errno.EDQUOT):
+        return f"{cause}; free space on that disk and repeat the command"
+    return cause
+
+
+@contextmanager
+def name_folder_in_errors(folder: Path) -> Iterator[None]:
+    """Make each `OSError` of the block name `folder`.  A failed write names no file, and the names of temporary files help no operator."""
+    try:
+        yield
+    except OSError as error:
+        error.filename = str(folder)
+        raise
 
 
 def _unwrap_exception_group(error: BaseException) -> BaseException:

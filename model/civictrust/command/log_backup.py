@@ -6,7 +6,6 @@ document.  Together they give the same tree, unless it had leaves that neither k
 
 from __future__ import annotations
 
-import shutil
 from collections.abc import Sequence
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -21,6 +20,7 @@ from ...transparency.state import LogState, checkpoint_record, leaves_record
 from ...wal import WalFile
 from ..ledger import Ledger
 from .cluster import Client
+from .errors import name_folder_in_errors
 from .installation import LOG
 
 __all__ = ["fetch_leaves", "find_missing_leaves", "read_leaves", "write_log"]
@@ -50,7 +50,9 @@ def read_leaves(data: Path) -> list[bytes]:
     state = LogState("")
     with TemporaryDirectory() as copy:  # Recovery repairs and converts files.
         for path in data.glob("*.wal"):
-            shutil.copy(path, copy)
+            content = path.read_bytes()
+            with name_folder_in_errors(Path(copy).parent):
+                Path(copy, path.name).write_bytes(content)
         for record in trio.run(WalFile(FreshDisk(Path(copy)), PATH).recover):
             state.replay(record)
     return list(state.entries(0, len(state)))

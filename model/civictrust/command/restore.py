@@ -35,7 +35,7 @@ from .arguments import FAILED, GOOD
 from .checkpoint import fetch_ledger
 from .cluster import Client
 from .epochs import plan_restore
-from .errors import BadInputError
+from .errors import BadInputError, name_folder_in_errors
 from .installation import (
     CLUSTER,
     DATA,
@@ -263,7 +263,7 @@ async def _write_data(folder: Path, snapshot: Snapshot, documents: Iterator[byte
 def _create_data(folder: Path, epoch: int = 0) -> Iterator[FreshDisk]:
     """Yield a disk under a new temporary name, then rename it to the process's data folder.  The transparency log has no epoch."""
     data = (folder / DATA).resolve()  # It may be a link to another disk.
-    with TemporaryDirectory(prefix=f"{DATA}.restoring-", dir=data.parent) as temporary:
+    with name_folder_in_errors(data), TemporaryDirectory(prefix=f"{DATA}.restoring-", dir=data.parent) as temporary:
         draft = Path(temporary, DATA)
         draft.mkdir()
         if epoch:

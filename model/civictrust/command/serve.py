@@ -6,6 +6,7 @@ import signal
 import sys
 import time
 from argparse import Namespace
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
@@ -15,7 +16,7 @@ from ....properties._support.atomic_write import write_atomically
 from ....real.service import background
 from ....real.service.client import NoAnswerError, ServiceConnection, UnreachableError
 from ....real.service.host import ServiceConfig
-from ....real.service.lifecycle import locked, run_service
+from ....real.service.lifecycle import ServiceError, locked, run_service
 from ....real.service.peers import ClusterConfig
 from ....real.service.status_log import StatusLog
 from ....sim.host import Host, Program
@@ -26,7 +27,7 @@ from ..damaged import DamagedNode
 from ..node import program
 from ..store import ContentStore
 from .admission import EmptyNode, had_log, has_log, is_empty
-from .arguments import ELECTION_TIMEOUT, GOOD, INTERRUPTED
+from .arguments import ELECTION_TIMEOUT, GOOD, INTERRUPTED, PREFIX
 from .errors import BadInputError, UnhealthyError
 from .installation import DATA, LOCK, LOG, NODE, Node, parse_address, read, refuse_retired
 from .output import show
@@ -72,7 +73,10 @@ def _start_in_background(node: Node, folder: Path, options: Namespace) -> None:
             raise BadInputError(f"{node.name} serves at {node.listen} already, from another folder or machine; stop that process first")
         command = [sys.executable, "-m", f"{__package__}", "serve", str(folder.absolute())]
         command += [f"{flag}={settings[flag]}" for flag in given]
-        process = background.start(command, folder / OUTPUT, lambda: is_serving(node), options.timeout)
+        try:
+            process = background.start(command, folder / OUTPUT, lambda: is_serving(node), options.timeout)
+        except ServiceError as error:  # it may quote the child's own message
+            raise ServiceError(str(error).removeprefix(PREFIX)) from None
     elif given:
         raise BadInputError(f"{node.name} runs already as process {process}, so {given[0]} would have no effect; stop it first")
     else:
@@ -170,12 +174,11 @@ def _refuse_newer(data: Path) -> None:
 
 
 def _increment_incarnation(path: Path) -> int:
-    """Increment and return the process's start count."""
+    """Increment and return the process's start count.  The count is only informational, so a damaged file or a full disk stops no start."""
     try:
         count = int(path.read_bytes()[:20])
-    except FileNotFoundError:
+    except (FileNotFoundError, ValueError):
         count = 0
-    except ValueError:
-        count = 0  # the file is damaged, but the count is only informational
-    write_atomically(path, [b"%d\n" % (count + 1)])
+    with suppress(OSError):
+        write_atomically(path, [b"%d\n" % (count + 1)])
     return count + 1

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import errno
+import os
 import resource
 import shutil
 import sys
+import tempfile
 
 import pytest
 import trio
@@ -13,11 +15,14 @@ from clusters import civictrust, cluster, until
 from full_disks import CAUSE, full_disk, list_sizes
 from test_runbook import Operator, issue
 
-from killpoint.model.civictrust.command import init, restore
+from killpoint.model.civictrust.command import init, restore, serve
 from killpoint.model.civictrust.command.installation import CLUSTER, RESTORE, write
+from killpoint.model.civictrust.command.log_backup import read_leaves
 from killpoint.model.civictrust.store import ContentStore
 from killpoint.model.wal.file import replace_file
 from killpoint.real.disk import RealDisk
+from killpoint.real.service import background
+from killpoint.real.service.lifecycle import locked
 
 needs_prlimit = pytest.mark.skipif(sys.platform != "linux", reason="only Linux sets the limits of another process")
 
@@ -75,10 +80,59 @@ def test_a_node_removes_a_file_that_it_cannot_finish(tmp_path, write_file):
     assert list_sizes(tmp_path) == {}
 
 
-def test_a_process_that_cannot_count_its_start_exits(tmp_path):
+def test_a_process_that_cannot_write_its_lock_names_that_file(tmp_path):
     with cluster(tmp_path, start=False) as made, full_disk():
         done = made.run("serve", "n1")
-    assert (done.code, CAUSE in done.complaint, list_sizes(tmp_path, "*.tmp")) == (3, True, {})
+    assert (done.code, done.complaint) == (3, f"civictrust: {tmp_path / 'n1' / 'lock'}: {CAUSE}\n")
+
+
+def test_the_lock_keeps_its_space_and_loses_a_longer_id(tmp_path, monkeypatch):
+    lock, sizes, truncate = tmp_path / "lock", [], os.ftruncate
+    lock.write_text("9" * 15 + "\n")
+    monkeypatch.setattr(os, "ftruncate", lambda descriptor, size: (sizes.append(size), truncate(descriptor, size)))
+    with locked(lock):
+        assert lock.read_text() == f"{os.getpid()}\n"
+    assert 0 not in sizes
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize("name", ["log", "n1"])
+def test_a_process_starts_although_it_cannot_count_its_start(tmp_path, monkeypatch, name):
+    started = []
+
+    async def run_service(_program, host, _address, _ready):
+        started.append(host.incarnation)
+
+    monkeypatch.setattr(serve, "run_service", run_service)
+    with cluster(tmp_path, start=False) as made:
+        assert made.run("serve", name).code == 0
+        monkeypatch.setattr(serve, "write_atomically", refuse_file(serve.INCARNATION))
+        assert made.run("serve", name).code == 0
+    assert started == [1, 2]
+
+
+@pytest.mark.parametrize(
+    ("printed", "shown"),
+    [
+        ("civictrust: lock: No space left on device", "civictrust: lock: No space left on device\n"),
+        ("", "output.txt; is that disk full?\n"),
+    ],
+)
+def test_a_failed_start_in_the_background_has_one_prefix_and_a_cause(tmp_path, monkeypatch, printed, shown):
+    start = background.start
+    monkeypatch.setattr(background, "start", lambda _, *rest: start(["sh", "-c", 'echo "$0"; exit 3', printed], *rest))
+    with cluster(tmp_path, start=False) as made:
+        done = made.run("serve", "log", "--detach")
+    assert (done.code, done.complaint.count("civictrust: "), done.complaint.endswith(shown)) == (3, 1, True), done
+
+
+def test_a_full_temporary_folder_is_named_instead_of_the_log(tmp_path, monkeypatch):
+    (tmp_path / "transparency.wal").write_bytes(bytes(99))
+    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path / "temporary"))
+    (tmp_path / "temporary").mkdir()
+    with full_disk(50), pytest.raises(OSError, match=CAUSE) as raised:
+        read_leaves(tmp_path)
+    assert raised.value.filename == str(tmp_path / "temporary")
 
 
 @pytest.mark.slow
@@ -102,6 +156,7 @@ def test_checkpoints_bundles_revocations_and_restores(tmp_path, monkeypatch):
         with full_disk(10):
             done = made.run("restore", saved / "backup")
         assert (done.code, CAUSE in done.complaint, list(made.folder.glob("*/data.*"))) == (3, True, [])
+        assert done.complaint.startswith(f"civictrust: {made.folder / 'log' / 'data'}: ")
         check_documents = restore.check_documents
 
         def let_another_restore_finish(*arguments):
