@@ -100,8 +100,14 @@ class PendingCall:
             Unknown: it timed out or lost its connection, so it may or may not have taken effect.
             PropertyFailedError: a property was violated meanwhile.
         """
+        self._advance_to_end()
+        return self._read_result()
+
+    def _advance_to_end(self) -> None:
         if not self.done:
-            self._cluster._kp_run_until(lambda: self.done, self._timeout + 1.0)
+            self._cluster._kp_run_until(lambda: self.done, self._timeout + 1.0)  # longer, so that the operation's timeout comes first
+
+    def _read_result(self) -> Any:
         if self._complete is None:
             raise Unknown(f"{self.operation} of {self.client} has not ended: its client is paused, or the run is over")
         if is_refusal(self._complete):
@@ -302,7 +308,16 @@ class Cluster:
             ScenarioError: there is no such operation or client, or the arguments do not fit.
             ClusterError: the client stayed busy, down or paused.
         """
-        return self.start(operation, *values, client=client, **arguments).wait()
+        self._kp_ensure_open()
+        with self._kp_drive_unchecked():
+            pending = self.start(operation, *values, client=client, **arguments)
+            is_running = not self._kp_session.stopped
+            if is_running:
+                pending._advance_to_end()
+        self._kp_raise_if_violated()
+        if is_running:
+            return pending._read_result()
+        return pending.wait()
 
     def start(self, operation: str, /, *values: Value, client: str | None = None, **arguments: Value) -> PendingCall:
         """Invoke an operation without waiting for it, so that faults and other operations can overlap it.
@@ -734,13 +749,19 @@ class Cluster:
     def _kp_join_advances(self) -> Iterator[None]:
         """Patch the standard library once for all actions in the block, and raise a violation only at its end."""
         self._kp_ensure_open()
+        with self._kp_drive_unchecked():
+            yield
+        self._kp_raise_if_violated()
+
+    @contextmanager
+    def _kp_drive_unchecked(self) -> Iterator[None]:
+        """Drive the world inside the block.  No violation is raised there, because that closes the world and runs others."""
         check, self._kp_check = self._kp_check, False
         try:
             with self._kp_session.world.drive:
                 yield
         finally:
             self._kp_check = check
-        self._kp_raise_if_violated()
 
     def _kp_play(self, play: Callable[[Session], None]) -> None:
         """Let a function apply actions to the session, as one advance."""

@@ -28,7 +28,7 @@ from ..interpose.entropy import object_hashes, object_ids, randomness, shared_ge
 from ..interpose.entropy.c_generator import CGenerator
 from ..interpose.filesystem import descriptors, file_locks, files, listing, memory_maps, metadata, posix, procfs, real_files, temporary
 from ..interpose.filesystem.os_aliases import list_aliases
-from ..interpose.imported_names import ModuleScan, Replacements, restore_originals, search_modules
+from ..interpose.imported_names import ModuleScan, Replacements, copy_modules, restore_originals, search_modules
 from ..interpose.network import (
     dns,
     kqueue,
@@ -112,9 +112,10 @@ _scan = ModuleScan()
 
 def rebind_imported_names() -> None:
     """Prepare the modules that were imported since the last call: find their references to functions that hosts must not reach."""
-    search_modules()
+    loaded = copy_modules()
+    search_modules(loaded)
     dated = has_programs = False
-    for name, module in _scan.take_new():
+    for name, module in _scan.take_new(loaded):
         top = name.partition(".")[0]
         if top in sys.stdlib_module_names or top in RUNTIME_PACKAGES:
             continue
@@ -160,6 +161,7 @@ class Interposition:
         """Add the patches for simulated threads until the block ends, unless they have been added."""
         if self._threads is None:
             installer, imported = _prepare_threads()
+            search_modules(copy_modules())
             imported.install()
             installer.install()
             self._threads = installer

@@ -22,7 +22,7 @@ from typing import Any
 from ..state.holders import attributes_of, globals_of
 from . import current as running
 
-__all__ = ["ModuleScan", "Replacements", "restore_originals", "search_modules"]
+__all__ = ["ModuleScan", "Replacements", "copy_modules", "restore_originals", "search_modules"]
 
 _EARLY = ("tarfile", "bz2", "tokenize")
 """Modules of the standard library that keep their own reference to `open`."""
@@ -47,22 +47,21 @@ class ModuleScan:
 
     def __init__(self) -> None:
         self._scanned: dict[str, object] = {}
-        self._loaded: list[object] = []
-        """The values of `sys.modules` at the last scan, or none if some must be scanned again."""
+        self._loaded: dict[str, object] | None = None
+        """The argument of the last scan, or None if some modules must be scanned again."""
         self._unfinished: dict[str, object] = {}
         """The specs of the modules that were scanned during their import.  The garbage collector can tear a world down at any time."""
         atexit.register(self.forget, lambda _name, _module: True)  # or the interpreter would finalize the modules' objects too late
 
-    def take_new(self) -> list[tuple[str, object]]:
-        """Return the names and modules that no earlier call has returned in their final state.  Cost: about 20 ns per loaded module."""
+    def take_new(self, loaded: dict[str, object]) -> list[tuple[str, object]]:
+        """Return the names and modules that no earlier call has returned in their final state.  `loaded` is from `copy_modules`."""
         if not all(map(_is_importing, self._unfinished.values())):
             self.forget(lambda name, _module: name in self._unfinished)
             self._unfinished.clear()
-        loaded: list[object] = list(sys.modules.values())
-        if len(loaded) == len(self._loaded) and all(map(is_, loaded, self._loaded)):
+        if loaded is self._loaded:
             return []
         self._loaded = loaded
-        new: list[tuple[str, object]] = [each for each in list(sys.modules.items()) if self._scanned.get(each[0]) is not each[1]]
+        new = [(name, module) for name, module in loaded.items() if self._scanned.get(name) is not module]
         self._scanned.update(new)
         for name, module in new:
             if _is_importing(spec := globals_of(module).get("__spec__")):
@@ -72,7 +71,23 @@ class ModuleScan:
     def forget(self, selects: Callable[[str, object], bool]) -> None:
         """Let `take_new` return the modules again that `selects` accepts."""
         self._scanned = {name: module for name, module in self._scanned.items() if not selects(name, module)}
-        self._loaded = []
+        self._loaded = None
+
+
+_copies: list[dict[str, object]] = []
+"""The latest result of `copy_modules`, if there is one."""
+atexit.register(_copies.clear)
+
+
+def copy_modules() -> dict[str, object]:
+    """Return a copy of `sys.modules`, which is the same object until a module changes.  Cost: about 20 ns per loaded module."""
+    current = list(sys.modules.values())  # another thread may import meanwhile
+    for known in _copies:
+        if len(known) == len(current) and all(map(is_, current, known.values())):
+            return known
+    copy: dict[str, object] = dict(sys.modules)
+    _copies[:] = [copy]
+    return copy
 
 
 def _is_importing(spec: object) -> bool:
@@ -107,8 +122,7 @@ class Replacements:
         _scan.forget(lambda name, module: not _is_standard(name, globals_of(module)))
 
     def install(self) -> None:
-        """Give every reference to one of the originals its replacement."""
-        search_modules()
+        """Give every reference to one of the originals its replacement.  `search_modules` must have found the references."""
         for owner, namespace, name in _references.values():
             value = _unwrap(namespace.get(name))
             replacement = self._by_original.get(id(_originals.get(id(value), value)))
@@ -118,7 +132,7 @@ class Replacements:
 
 def restore_originals() -> None:
     """Give every reference its original, unless the program has assigned something else to it."""
-    search_modules()
+    search_modules(copy_modules())
     for owner, namespace, name in _references.values():
         original = _originals.get(id(_unwrap(namespace.get(name))))
         if original is not None:
@@ -143,9 +157,9 @@ def _assign(owner: Any, namespace: Mapping[str, Any], name: str, value: Any) -> 
         type.__setattr__(owner, name, value)
 
 
-def search_modules() -> None:
-    """Find the references in the modules that were imported since the last call."""
-    for name, module in _scan.take_new():
+def search_modules(loaded: dict[str, object]) -> None:
+    """Find the references in the modules that were imported since the last call.  `loaded` is from `copy_modules`."""
+    for name, module in _scan.take_new(loaded):
         _search_module(name, globals_of(module))
     main = globals_of(sys.modules.get("__main__"))
     values = list(map(id, main.values()))

@@ -4,6 +4,7 @@ import re
 from contextlib import suppress
 from pathlib import Path
 from random import Random
+from unittest.mock import Mock
 
 import pytest
 from small_systems import NODES, Correct, StaleReads, Stuck
@@ -11,6 +12,8 @@ from small_systems import NODES, Correct, StaleReads, Stuck
 import killpoint
 from killpoint import Cluster, ClusterError, Failed, Noise, PropertyFailedError, Unknown, faults
 from killpoint.model.civictrust.scenario import CivicTrust
+from killpoint.sim.activation import patching
+from killpoint.sim.interpose import imported_names
 from killpoint.sim.scenario import ScenarioError
 
 
@@ -187,3 +190,33 @@ def test_any_script_replays_as_the_identical_run(seed):
 def test_noise_of_the_wrong_type_is_refused():
     with pytest.raises(ValueError, match=r"pass a killpoint\.Noise"):
         Cluster(object, noise=True)
+
+
+def test_a_call_patches_the_standard_library_once_and_reads_the_modules_twice(monkeypatch):
+    copies = Mock(wraps=imported_names.copy_modules)
+    with Cluster(Correct) as cluster, monkeypatch.context() as patch:
+        cluster.call("read")
+        patch.setattr(imported_names, "copy_modules", copies)
+        patch.setattr(patching, "copy_modules", copies)
+        cluster.call("write", 1)
+    assert copies.call_count == 2  # before and after the advance
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize("check", [True, False])
+def test_a_call_gives_the_same_run_as_a_start_and_a_wait(check):
+    def play(call):
+        outcomes = []
+        cluster = Cluster(StaleReads, check=check)
+        cluster.partition("n3")
+        for operation, *values in [("write", 1), ("write", -1), ("read", "n1"), ("read", "n3"), ("read", "n2")]:
+            try:
+                outcomes.append(call(cluster, operation, *values))
+            except (Failed, Unknown, PropertyFailedError) as error:
+                outcomes.append(type(error))
+        cluster.close()
+        return outcomes, cluster.schedule
+
+    outcomes, schedule = play(Cluster.call)
+    assert (outcomes, schedule) == play(lambda cluster, *call: cluster.start(*call).wait())
+    assert (PropertyFailedError in outcomes) is check
