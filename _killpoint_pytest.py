@@ -60,8 +60,11 @@ else:
 PREFIX = "killpoint_"
 """The start of the names of Killpoint's properties in test reports and in JUnit XML."""
 
-ALLOWANCE = 90.0
-"""The seconds that a marked test or a default search gets on top of its limit.  They cover the search and shrinking."""
+ALLOWANCE = 600.0
+"""The seconds that a marked test or a default search gets on top of its limit.
+
+They cover a minute of searching and a minute of shrinking on a busy computer, where each may take five times as long.
+"""
 
 _RETRY, _MAX_RETRIES = 0.002, 1000
 """The seconds after which a postponed alarm comes again, and how often it is postponed."""

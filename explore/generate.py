@@ -20,7 +20,7 @@ run that is quick to shrink.
 A **live** nemesis draws a schedule by running it, and so can react to the system.  The director (`nemeses/director/`), long runs
 (`nemeses/long_runs/`) and the nemeses of `nemeses/rehearsed/` are live.  They record ordinary actions, so replaying and shrinking need no
 nemesis.  A search begins with single faults (`nemeses/single_faults/`), which are live too.  They and the director take most of the
-opening's numbers.
+opening's numbers.  A search with a time limit may stop a live nemesis early (`support/shortening.py`).
 """
 
 from __future__ import annotations
@@ -298,6 +298,7 @@ def _find_allocator(scenario: type[Scenario], seed: int, mutant: str | None, bud
 
     def make_context(earlier: int) -> Context:
         ctx = _make_context(calibration, seed, 0, mutant, budget, None)
+        ctx.is_sample = True
         _count_turns(ctx, seed, earlier)
         return ctx
 
@@ -460,6 +461,7 @@ def _measure_sample(calibration: Calibration, is_directed: bool) -> int:
     if not is_directed:
         return measure_work(draw_schedule(calibration, _CALIBRATION_SEED, 1, where=()).schedule, calibration.scenario)
     ctx = _make_context(calibration, _CALIBRATION_SEED, 1, None, None, None)
+    ctx.is_sample = True
     ctx.options = UNPROBED  # the verdicts of this run are never read
     schedule = _draw_numbered(ctx, _CALIBRATION_SEED, 1, None, DIRECTED, _LIVE_NAMES)
     return ctx.directed_work or measure_work(schedule, calibration.scenario)

@@ -11,6 +11,7 @@ import sys
 from collections.abc import Callable, Iterator
 from copy import deepcopy
 from functools import cache, partial
+from math import inf
 from pathlib import Path
 from typing import NamedTuple
 
@@ -27,6 +28,7 @@ from ..catalog import find_scenario, with_faults, with_persistence
 from ..storage.schedule_files import encode_run
 from ..storage.unfinished_runs import UnfinishedRun, find_unfinished
 from ..support.sources import LoadedSources, ModuleSource
+from ..support.time_limits import TimeLimit
 from .abandon import RunAbandoned, abandon_at_sigterm
 from .check_timeout import LONGEST, CheckTimer, check_time_limit, monitor_checks
 from .coverage import make_empty_tally
@@ -42,9 +44,9 @@ __all__ = ["Batch", "Campaign", "CampaignFailure", "run_batch", "run_for_parent"
 class Campaign(NamedTuple):
     """The parameters that a worker process needs to run a campaign's schedules.
 
-    `judging` is the time limit of one check in seconds.  The worker's `KILLPOINT_JUDGING` overrides it.  With `defers`, costly
-    schedules are left to the parent (`deferral.py`).  With a `folder`, suspected ones are saved there (`suspicions.py`), and `is_last`
-    marks their last turn.
+    `judging` is the time limit of one check in seconds.  The worker's `KILLPOINT_JUDGING` overrides it.  `seconds` is what remains of the
+    search's time.  If it is finite, costly schedules are left to the parent (`deferral.py`).  With a `folder`, suspected ones are saved there
+    (`suspicions.py`), and `is_last` marks their last turn.
     """
 
     scenario: str
@@ -55,18 +57,21 @@ class Campaign(NamedTuple):
     judging: float = LONGEST
     nemesis: str | None = None
     persistence: str | None = None
-    defers: bool = False
+    seconds: float = inf
     folder: str | None = None
     is_last: bool = False
 
-    def open_suspicions(self, scenario: type[Scenario], tell: Callable[[str], None]) -> Suspicions:
+    def open_suspicions(self, scenario: type[Scenario], tell: Callable[[str], None], limit: TimeLimit) -> Suspicions:
         """Return the keeper of the campaign's suspects in this process."""
         owner = ascii((self.scenario, self.seed, self.mutant, self.budget, self.faults, self.nemesis, self.persistence))
-        return Suspicions(scenario, self.scenario, Path(self.folder or "."), owner, tell, is_timed=self.defers)
+        return Suspicions(scenario, self.scenario, Path(self.folder or "."), owner, tell, limit=limit)
 
 
 class CampaignFailure(msgspec.Struct, frozen=True):
-    """A failure in a campaign.  `schedule` is the content of the file that replays it, or "" if no file can hold its values."""
+    """A failure in a campaign.  `schedule` is the content of the file that replays it, or "" if no file can hold its values.
+
+    `stops` is as in `Suspect`.
+    """
 
     number: int
     property: str
@@ -74,6 +79,7 @@ class CampaignFailure(msgspec.Struct, frozen=True):
     reason: str
     actions: int
     schedule: str
+    stops: tuple[float, ...] = ()
 
 
 class Batch(msgspec.Struct):
@@ -119,6 +125,7 @@ class Batch(msgspec.Struct):
                 each.schedule,
                 "" if each.schedule else problem,
                 has_failed=True,
+                stops=each.stops,
             )
             for each in self.failures
         ]
@@ -145,15 +152,16 @@ def run_batch(campaign: Campaign, first: int, examples: int) -> Batch:
     scenario = _load_scenario(campaign.scenario, campaign.faults, campaign.persistence)
     batch = Batch(first)
     empty = make_empty_tally(scenario, campaign.mutant, campaign.nemesis)
-    state = SearchState[None](scenario, deepcopy(empty), campaign.seed)
     suspicions = None if campaign.folder is None else _open_suspicions(campaign)
+    state = SearchState[None](scenario, deepcopy(empty), campaign.seed, suspicions)
 
     def count(number: int, record: Record) -> None:
         tally = deepcopy(empty)  # a results file learns from it what the campaign should cover
         tally.merge(state.count(number, record))
         batch.tallies.append(tally)
         if record.failure is not None:
-            batch.failures.append(_make_failure(scenario, number, record))
+            stops = () if suspicions is None else suspicions.shortener.stops.get(number, ())
+            batch.failures.append(_make_failure(scenario, number, record, stops))
 
     def defer(number: int) -> None:
         batch.deferred.append(number)
@@ -172,7 +180,7 @@ def run_batch(campaign: Campaign, first: int, examples: int) -> Batch:
                 reference=campaign.scenario,
                 each=count,
                 stop=check_watcher.stop,
-                defer=defer if campaign.defers or suspicions else None,
+                defer=defer if campaign.seconds < inf or suspicions else None,
                 watch=None if suspicions is None else partial(suspicions.watch, is_last=campaign.is_last),
             )
         except RunAbandoned as interrupt:
@@ -207,7 +215,7 @@ def run_for_parent(campaign: Campaign, first: int, examples: int) -> Batch:
     return batch
 
 
-def _make_failure(scenario: type[Scenario], number: int, record: Record) -> CampaignFailure:
+def _make_failure(scenario: type[Scenario], number: int, record: Record, stops: tuple[float, ...]) -> CampaignFailure:
     verdict = record.failure
     assert verdict is not None
     name, kind = verdict.signature
@@ -216,7 +224,7 @@ def _make_failure(scenario: type[Scenario], number: int, record: Record) -> Camp
     except ScheduleError as error:
         content, reason = "", f"{verdict.reason} (unsaved: {error})"
     # Only this process knows the secrets that the run has named.
-    return CampaignFailure(number, name, kind, mask(reason), len(record.schedule.actions), content)
+    return CampaignFailure(number, name, kind, mask(reason), len(record.schedule.actions), content, stops)
 
 
 @cache
@@ -228,7 +236,8 @@ def _load_scenario(reference: str, faults: str | None, persistence: str | None =
 def _open_suspicions(campaign: Campaign) -> Suspicions:
     scenario = _load_scenario(campaign.scenario, campaign.faults, campaign.persistence)
     stream = sys.stderr  # a run redirects it to the hosts
-    return campaign.open_suspicions(scenario, lambda line: print(line, file=stream, flush=True))
+    limit = TimeLimit.by_default(campaign.seconds, scenario)
+    return campaign.open_suspicions(scenario, lambda line: print(line, file=stream, flush=True), limit)
 
 
 @cache

@@ -9,11 +9,11 @@ A search with a count defers only suspected schedules (`suspicions.py`), and lat
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Iterable
 from typing import TypeVar
 
 from ...report.formatting import format_count
+from ..support.time_limits import TimeLimit
 
 __all__ = ["describe_deferred", "run_deferred"]
 
@@ -21,12 +21,11 @@ _Task = TypeVar("_Task")
 _Failure = TypeVar("_Failure")
 
 
-def run_deferred(tasks: Iterable[_Task], seconds: float, run: Callable[[_Task], _Failure | None]) -> _Failure | None:
-    """Call `run` for the first task, and for further ones until `seconds` of real time have passed.  Return the first failure."""
-    due = time.monotonic() + seconds
+def run_deferred(tasks: Iterable[_Task], limit: TimeLimit, run: Callable[[_Task], _Failure | None]) -> _Failure | None:
+    """Call `run` for the first task, and for further ones until the limit is reached.  Return the first failure."""
     for task in tuple(tasks):  # `run` may remove its task
         failure = run(task)
-        if failure is not None or time.monotonic() >= due:
+        if failure is not None or limit.is_reached():
             return failure
     return None
 

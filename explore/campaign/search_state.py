@@ -66,6 +66,8 @@ class SearchState(Generic[_Task]):
         """Return the counts of one finished run, without adding them."""
         alone = Tally(aims=dict.fromkeys(self.tally.aims, 0), absent=dict.fromkeys(self.tally.absent, 0))
         alone.add(record)
+        if self._suspicions is not None and self._suspicions.shortener.take_shortened():
+            alone.shortened = 1
         if FAULT_FREE in record.marks:
             alone.checks.owe(FAULT_FREE)
         if self._keeps_runs:
@@ -87,8 +89,10 @@ class SearchState(Generic[_Task]):
         return self.suspicions.sort(self.deferred)
 
     def give_last_turns(self, seconds: float, run: Callable[[int], _Failure | None]) -> _Failure | None:
-        """Call `run` for the first deferred number, and for further ones for `seconds` of real time.  Return the first failure."""
-        return run_deferred(self.list_deferred(), seconds, run)
+        """Call `run` for the first deferred number, and for further ones for a second period of `seconds`.  Return the first failure."""
+        shortener = self.suspicions.shortener
+        shortener.limit = shortener.limit.start_another(seconds)
+        return run_deferred(self.list_deferred(), shortener.limit, run)
 
     def close(self, *, has_failed: bool = False, is_interrupted: bool = False) -> None:
         """End the search, and give the tally a doubt for each property that is still suspected."""

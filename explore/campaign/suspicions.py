@@ -3,13 +3,12 @@
 A suspected schedule (`sim/recovery/allowance.py`) is saved before it is confirmed, and its file is removed once it is decided.  Each
 suspicion that is still open at the end of the search becomes a doubt.
 
-The real time only decides when a confirmation is given up.  That defers the schedule or makes the search `unknown`, and proves nothing.
+The time only decides when a confirmation is given up.  That defers the schedule or makes the search `unknown`, and proves nothing.
 """
 
 from __future__ import annotations
 
 import os
-import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from hashlib import sha256
@@ -33,6 +32,8 @@ from ...sim.schedule import Schedule
 from ..storage.doubt_files import format_replay
 from ..storage.schedule_files import sanitize_name
 from ..storage.unfinished_runs import detach_unfinished, encode_unfinished
+from ..support.shortening import Shortener
+from ..support.time_limits import TimeLimit
 
 __all__ = ["Suspect", "Suspicions", "group_suspected"]
 
@@ -40,7 +41,7 @@ QUIET = 3.0
 """The real seconds of a confirmation after which the user learns of it."""
 
 FIRST_TURN, LAST_TURN = 10.0, 120.0
-"""The real seconds of a confirmation before its schedule is deferred, and of its second attempt in a search with a time limit."""
+"""The seconds of a confirmation before its schedule is deferred, and of its second attempt in a search with a time limit."""
 
 _MOST_DEFERRED = 3
 """The suspects that one process defers in a search with a count.  No time limit ends the waste there, if most schedules stall."""
@@ -56,6 +57,7 @@ class Suspect(NamedTuple):
         content: The content of its file, or "" if there is a `problem` with saving it.
         has_failed: Whether a worker has proved the violation, which the parent has yet to repeat.
         is_given_up: Whether its last turn has ended too.
+        stops: Where its live runs have stopped.  See `Shortener`.
     """
 
     number: int
@@ -66,6 +68,7 @@ class Suspect(NamedTuple):
     problem: str = ""
     has_failed: bool = False
     is_given_up: bool = False
+    stops: tuple[float, ...] = ()
 
 
 def group_suspected(doubts: Iterable[Doubt]) -> list[Doubt]:
@@ -89,7 +92,7 @@ class Suspicions:
         folder: The search's folder for failures.
         owner: Distinguishes the search from others of the scenario.  It includes the seed.
         tell: Prints a line.
-        is_timed: Whether the search has a time limit, and not a count.
+        limit: The search's time limit.  It is infinite in a search with a count.
         command: Returns the command that replays a file.
     """
 
@@ -101,7 +104,7 @@ class Suspicions:
         owner: str,
         tell: Callable[[str], None],
         *,
-        is_timed: bool,
+        limit: TimeLimit,
         command: Callable[[Path], str] = format_replay,
     ) -> None:
         self._scenario = scenario
@@ -109,7 +112,8 @@ class Suspicions:
         self._folder = folder / "suspected"
         self._prefix = f"{sanitize_name(scenario.label())[:60] or 'schedule'}-{sha256(ascii(owner).encode()).hexdigest()[:6]}"
         self._tell = tell
-        self._is_timed = is_timed
+        self._is_timed = limit.seconds < inf
+        self.shortener = Shortener(limit)
         self._command = command
         self._new_folders = [each for each in (self._folder, folder) if not os.path.lexists(each)]
         self._earlier = self._list_files()
@@ -117,7 +121,9 @@ class Suspicions:
         self._number = self._deferrals = 0
         self._current: Suspect | None = None
         self._latest: Suspect | None = None
-        self._limit = self._due = self._told_at = inf
+        self._seconds = inf
+        self._turn: TimeLimit | None = None
+        """The limit of the current confirmation."""
         self._was_told = False
         self.open: dict[int, Suspect] = {}
         """The suspects that wait for another turn, by number."""
@@ -128,20 +134,23 @@ class Suspicions:
 
     @contextmanager
     def watch(self, number: int, *, is_last: bool = False) -> Iterator[None]:
-        """Give the runs of a schedule their allowance.  An exception leaves its suspicion open, and any other end decides it."""
+        """Give the runs of a schedule their allowance and their part of the time.
+
+        An exception leaves its suspicion open, and any other end decides it.
+        """
         is_known = number in self.failed
-        self._number, self._due = number, inf
+        self._number, self._turn = number, None
         self._current = self._latest = None
         self._was_told = False
-        self._limit = inf if is_known else self._choose_limit(is_last=is_last)
+        self._seconds = inf if is_known else self._choose_limit(is_last=is_last)
         try:
-            with grant_allowance(enabled=self._is_timed and not is_last and not is_known, overseer=self):
+            with grant_allowance(enabled=self._is_timed and not is_last and not is_known, overseer=self), self.shortener.draw(number):
                 yield
         except BaseException as error:
             undecided = self._current or self.open.get(number)
             if undecided is not None:
                 self._deferrals += 1
-                self.open[number] = undecided._replace(is_given_up=is_last and time.monotonic() >= self._due)
+                self.open[number] = undecided._replace(is_given_up=is_last and self._turn is not None and self._turn.is_reached())
                 detach_unfinished(error)  # one file is enough
             raise
         if self._latest is not None and check_watcher.stopped:  # a check was cut short, so the search drops this run
@@ -178,8 +187,7 @@ class Suspicions:
                 self._remove(number)
             return
         if self._current is None:
-            now = time.monotonic()
-            self._due, self._told_at = now + self._limit, now + QUIET
+            self._turn = self.shortener.limit.start_another(self._seconds)
         schedule = suspicion.schedule.replace(scenario=self._reference)
         run = encode_unfinished(self._scenario, schedule, suspicion.logs, {_NOTE: suspicion.check})
         self._current = self._latest = self._save(
@@ -188,25 +196,27 @@ class Suspicions:
 
     def is_overdue(self) -> bool:
         """Return True if the confirmation has used up its time.  Tell the user of one that takes long."""
-        if self._current is None:
+        if self._current is None or self._turn is None:
             return False
-        now = time.monotonic()
-        if now >= self._told_at:
-            self._told_at, self._was_told = inf, True
+        if not self._was_told and self._turn.wall_seconds >= QUIET:
+            self._was_told = True
             self._tell(clean(f"Checking whether {self._describe(self._current)}  {self._describe_file(self._current)}", 1500))
-        return now >= self._due
+        return self._turn.is_reached()
 
     # -- at the end -------------------------------------------------------------------------------
 
     def hand_over(self) -> list[Suspect]:
         """Return the suspects of a worker for its parent, and forget them here."""
-        suspects, self.open = list(self.open.values()), {}
+        stops = self.shortener.stops
+        suspects = [suspect._replace(stops=stops.get(number, ())) for number, suspect in self.open.items()]
+        self.open = {}
         return suspects
 
     def adopt(self, suspects: Iterable[Suspect]) -> None:
         """Keep the suspects of a worker, which may be on another machine."""
         for suspect in suspects:
             self.open[suspect.number] = self._save(suspect)
+            self.shortener.stops[suspect.number] = suspect.stops
             if suspect.has_failed:
                 self.failed.add(suspect.number)
 
@@ -245,7 +255,7 @@ class Suspicions:
         if is_interrupted:
             severity, ending = Severity.UNKNOWN, "The search was interrupted before it had decided whether"
         elif suspect.is_given_up:
-            severity, ending = Severity.UNKNOWN, f"{LAST_TURN:g} s of real time were not enough to decide whether"
+            severity, ending = Severity.UNKNOWN, f"{LAST_TURN:g} s were not enough to decide whether"
         else:
             severity = Severity.UNKNOWN if suspect.has_failed else Severity.WARNING
             ending = "The time limit ended the search before it had decided whether"

@@ -22,6 +22,7 @@ from ...sim.scenario.validation import first_scenario_problem
 from ...sim.schedule import QUORUM_SAFE, UNLIMITED, UPTIME, Action, Boundary, Call, Inject, Schedule
 from ..calibration import Calibration, FailoverMeasurement, InjectionPoint
 from ..inspection.reloading import find_reloaded
+from ..support.shortening import Cutoff, start_cutoff
 from ..switches.preemptions import add_preemptions
 from .calls import NO_OPERATION, Arguments, CallDrawer
 from .keys import KeyDrawer
@@ -151,6 +152,8 @@ class Context:
         """The number of schedules that this one's main nemesis has had before."""
         self.options = FULL
         """The options of the director's run."""
+        self.is_sample = False
+        """Whether the schedule is drawn to measure its cost.  Later schedules depend on that, so no clock may shorten it."""
         self.record: Record | None = None
         """The run that the director has made to draw this schedule."""
         self.directed_work: int | None = None
@@ -167,6 +170,10 @@ class Context:
         """The names of the nemeses that have contributed to this schedule."""
         self.refusals: dict[str, str] = {}
         """Why each user's nemesis that raised `NotApplicableError` does not apply."""
+
+    def _kp_start_cutoff(self) -> Cutoff | None:
+        """Return the cutoff of a live run that begins now."""
+        return None if self.is_sample else start_cutoff()
 
     # -- for any nemesis --------------------------------------------------------------------------
 

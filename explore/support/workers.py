@@ -41,6 +41,7 @@ __all__ = [
     "WorkerPool",
     "answer_calls",
     "messages",
+    "running_workers",
     "wait_for_any",
 ]
 
@@ -52,6 +53,9 @@ POLL = 0.1
 
 LAST_CALL = 0.2
 """Seconds that a closing pool waits for the calls in progress, before it kills their workers."""
+
+running_workers: dict[int, int] = {}
+"""The process id of each worker that has not been joined, with that of its parent.  A fork inherits the entries of its siblings."""
 
 _PR_SET_PDEATHSIG = 1
 _BOOT = f"import sys; sys.path[:] = sys.argv[2:] or sys.path; from {__name__} import _main; _main(int(sys.argv[1]))"
@@ -89,6 +93,7 @@ class Worker:
         self._pid = pid
         self._reap = reap or (lambda: os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))
         self._exit_code: int | None = None
+        running_workers[pid] = os.getpid()
 
     @classmethod
     def spawn(
@@ -184,6 +189,7 @@ class Worker:
         """Close the connection, wait until the process has exited, and return its exit code."""
         self.connection.close()
         if self._exit_code is None:
+            running_workers.pop(self._pid, None)
             self._exit_code = self._reap()
         return self._exit_code
 

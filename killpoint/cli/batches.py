@@ -20,6 +20,7 @@ from typing import TypeAlias
 
 from ..explore.campaign.batch import Batch, Campaign
 from ..explore.campaign.executors import Pool, processes
+from ..explore.support.time_limits import TimeLimit
 from ..explore.support.workers import WorkerAuthorError, WorkerError
 from ..report.campaigns.stats import Tally
 from ..report.formatting import clean
@@ -173,15 +174,15 @@ def run_last_turns(
     numbers: Sequence[int],
     stop: Callable[[], bool],
     *,
-    seconds: float,
+    limit: TimeLimit,
     in_order: bool,
     note: Callable[[Batch], None],
 ) -> Iterator[tuple[int, Batch | BaseException]]:
-    """Run deferred schedules as `batches` does, for `seconds` of real time.  One always gets its whole turn."""
-    due, has_run_one = time.monotonic() + seconds, False
+    """Run deferred schedules as `batches` does, until the limit is reached.  One always gets its whole turn."""
+    has_run_one = False
 
     def is_over() -> bool:
-        return stop() or (has_run_one and time.monotonic() >= due)
+        return stop() or (has_run_one and limit.is_reached())
 
     rows = [(number, number + 1) for number in numbers]
     for result in batches(pool, campaign._replace(is_last=True), rows, is_over, in_order=in_order, note=note):

@@ -14,8 +14,8 @@ for pytest.  `run` goes through four stages:
 The design rests on one invariant: schedule n depends only on the scenario, the seed and n.  The position of a search is therefore a
 single number, `_Campaign.next`.  To resume a search, we print a command with that number as `--start`.  To move it to workers, we hand
 them the numbers from there on.  When a worker sees a failure, this process reruns that number to get its record, so a failure takes the
-same path with any number of workers.  The wall clock decides how far a search gets and which suspects it defers, but never what
-a schedule contains.
+same path with any number of workers.  A clock decides how far a search gets and which suspects it defers.  It changes a schedule
+only by shortening it, and only without `--examples` (`explore/support/shortening.py`).
 
 Without `--jobs`, a search starts in this process, because each worker must import and calibrate the scenario again, and most failures
 appear sooner than that pays off.  `cores.py` decides when to move.
@@ -35,7 +35,6 @@ from collections import Counter
 from collections.abc import Callable, Generator
 from contextlib import suppress
 from functools import partial
-from math import inf
 from pathlib import Path
 
 from rich.progress import Progress
@@ -57,6 +56,7 @@ from ..explore.generate import check_nemesis
 from ..explore.storage.schedule_files import prepare_folder
 from ..explore.storage.unfinished_runs import SavedRun, UnfinishedRun, find_unfinished, save_unfinished
 from ..explore.support.sources import edited_since
+from ..explore.support.time_limits import TimeLimit
 from ..properties._support.interruption import check_watcher
 from ..properties.verdict import Status
 from ..report.campaigns.stats import Tally, as_json
@@ -71,7 +71,7 @@ from .arguments import FAILED, INTERRUPTED, UsageError
 from .batches import run_last_turns, tallies_of
 from .console import ProgressLog, exit_code_for, print_json, progress_bar, result_console, show, tell, verdict_to_dict
 from .cores import count_usable_cores, is_worth_workers
-from .explore_results import campaign_of, complete_single_faults, describe_failed_call, pool_for, run_into_results, save_doubts
+from .explore_results import campaign_of, complete_single_faults, describe_failed_call, pool_for, run_into_results, save_doubts, start_limit
 from .interrupt import Interruptible, is_interrupted
 from .scenarios import load_valid_scenario
 from .shrink import check_shrink_limit, shrinker_with_progress
@@ -86,7 +86,7 @@ is not enough to stop, because its faults may have been the cause.
 """
 
 MINUTE = 60.0
-"""The default length of a campaign, in wall-clock seconds.
+"""The default length of a campaign in seconds.  `explore/support/time_limits.py` says which seconds count.
 
 The default is a time and not a count, because a schedule takes milliseconds in one scenario and seconds in another.  A minute is short
 enough to wait for.
@@ -116,7 +116,8 @@ class _Campaign:
         self.tally.is_strict = options.strict
         self.next: int = options.start
         """The first schedule that has not been counted.  Results are counted in order, so resuming here leaves no gap."""
-        self._suspicions = campaign_of(options).open_suspicions(scenario, tell)
+        self._limit = start_limit(options, scenario, MINUTE)
+        self._suspicions = campaign_of(options).open_suspicions(scenario, tell, self._limit)
         self.state = SearchState[None](scenario, self.tally, options.seed, self._suspicions)
         self.fixed = 0
         """The number of saved failures that now pass."""
@@ -131,7 +132,7 @@ class _Campaign:
         """The profiler's samples, which name the bottleneck of a slow campaign."""
         self._in_workers = False
         self._has_used_workers = False
-        self._started, self._loaded_at = time.monotonic(), time.time()
+        self._loaded_at = time.time()
         self._calibration_seconds: float | None = None
         """The seconds until the first calibrated schedule had run."""
         self._extra_seconds = 0.0
@@ -152,6 +153,8 @@ class _Campaign:
         outer_stop = check_watcher.stop
         try:
             record = self._search_in_order(interrupt)
+            if record is None and self._limit.is_reached():
+                self.tally.cap_note = self._limit.describe_cap()
             self.state.deferred |= dict.fromkeys(self._suspicions.open)  # the end of the search may have stopped workers
             if record is None and self.state.deferred and not interrupt():
                 record = self._search_deferred(interrupt)
@@ -162,7 +165,7 @@ class _Campaign:
             raise AuthorError(f"{error}.  This was {self._describe_schedule(self.next)}") from error
         finally:
             check_watcher.stop = outer_stop
-            self.tally.wall_seconds = time.monotonic() - self._started
+            self.tally.wall_seconds = self._limit.wall_seconds
             self._progress.stop_task(self._task)
         self.state.close(has_failed=record is not None, is_interrupted=interrupt())
         if record is None and self.state.deferred:  # a resumed search must not skip them
@@ -174,13 +177,12 @@ class _Campaign:
     def _search_deferred(self, interrupt: Interruptible) -> Record | None:
         """Give the deferred schedules a second minute, or all their time in a search with a count.  Return the first failing record."""
         reached = self.next
-        seconds = MINUTE if self._is_timed else inf
+        limit = self._limit.start_another(self._limit.seconds)
         is_parallel = self._has_used_workers and len(self.state.deferred) > 1 and not self._suspicions.failed
-        if is_parallel and not self._search_deferred_in_workers(seconds, interrupt):
+        if is_parallel and not self._search_deferred_in_workers(limit, interrupt):
             self.next = reached
             return None
-        due = time.monotonic() + seconds
-        check_watcher.stop = lambda: interrupt() or time.monotonic() >= due
+        check_watcher.stop = lambda: interrupt() or limit.is_reached()
 
         def run_one(number: int) -> Record | None:
             self.next = number
@@ -189,20 +191,18 @@ class _Campaign:
 
         record = None
         try:
-            record = self.state.give_last_turns(seconds, run_one)
+            record = self.state.give_last_turns(limit.left, run_one)
         except RunAbandoned as abandoned:
             self._save_unfinished(find_unfinished(abandoned))
         if record is None:
             self.next = reached
         return record
 
-    def _search_deferred_in_workers(self, seconds: float, interrupt: Interruptible) -> bool:
+    def _search_deferred_in_workers(self, limit: TimeLimit, interrupt: Interruptible) -> bool:
         """Count the deferred schedules that pass in a pool.  Return True if one fails or raises, so that the rest must run here."""
-        campaign, numbers = campaign_of(self.options), self.state.list_deferred()
+        campaign, numbers = campaign_of(self.options, limit.seconds), self.state.list_deferred()
         with pool_for(self.options, campaign) as pool:
-            for number, batch in run_last_turns(
-                pool, campaign, numbers, interrupt, seconds=seconds, in_order=True, note=self._adopt_suspects
-            ):
+            for number, batch in run_last_turns(pool, campaign, numbers, interrupt, limit=limit, in_order=True, note=self._adopt_suspects):
                 if isinstance(batch, BaseException) or batch.failures:
                     return True
                 if batch.tallies and not batch.stopped and not batch.deferred:
@@ -228,15 +228,15 @@ class _Campaign:
                 return True
             if not self._is_timed or self.next == mandatory:
                 return False
-            return time.monotonic() - self._started >= MINUTE or self._is_futile()
+            return self._limit.is_reached() or self._is_futile()
 
         def is_out_of_time() -> bool:
             """Return True if a running check should give up.  It can take exponential time, so even the mandatory schedule gets no more."""
-            return interrupt() or (self._is_timed and time.monotonic() - self._started >= MINUTE)
+            return interrupt() or self._limit.is_reached()
 
         def is_overdue() -> bool:
             """Return True if `stop` does, or if a timed campaign is overdue even though no schedule has finished yet."""
-            return stop() or (self._is_timed and time.monotonic() - self._started >= MINUTE + SPAWNING)
+            return stop() or self._limit.left <= -SPAWNING
 
         check_watcher.stop = is_out_of_time  # a check that is still running then ends as unknown
         jobs = options.jobs or 1
@@ -290,9 +290,9 @@ class _Campaign:
     def _is_worth_workers(self) -> bool:
         if self._calibration_seconds is None:  # this process needs the calibration too, to rerun and shrink a failure
             return False
-        elapsed = time.monotonic() - self._started
+        elapsed = self._limit.spent
         if self._is_timed:
-            remaining = MINUTE - elapsed
+            remaining = self._limit.left
         else:
             schedules_left = self.examples - self.next
             remaining = schedules_left * elapsed / self.tally.schedules
@@ -301,7 +301,7 @@ class _Campaign:
     def _search_in_workers(self, stop: Callable[[], bool], is_overdue: Callable[[], bool]) -> bool:
         """Run the next schedules in a pool.  Return True if the search must continue in this process."""
         options = self.options
-        campaign = campaign_of(options)
+        campaign = campaign_of(options, self._limit.left)
         began = time.monotonic()
         options.heartbeat.begin("")  # the pool reports its own progress
         has_results = self.tally.schedules > 0
@@ -335,7 +335,7 @@ class _Campaign:
         self.state.count(number, record)
         # The first `RUNS` schedules are the opening, which is drawn without the calibration.
         if self._calibration_seconds is None and number >= RUNS:
-            self._calibration_seconds = time.monotonic() - self._started
+            self._calibration_seconds = self._limit.spent
         self._report_progress(number, sum(strike.struck for strike in record.strikes))
 
     def _merge_all(self, tallies: Generator[tuple[int, Tally], None, bool]) -> bool:
@@ -356,13 +356,14 @@ class _Campaign:
         if not self._in_workers:
             self.options.heartbeat.begin(f"schedule {self.next}")
         self._fault_count += struck
-        elapsed = max(time.monotonic() - self._started, 1e-9)
+        elapsed = max(self._limit.wall_seconds, 1e-9)
         speed = format_speed(self.tally.schedules, elapsed)
         status = f"{self.tally.virtual_seconds:,.0f} virtual s, {speed}, {format_count(self._fault_count, 'fault')} injected"
         if self._is_timed:
             status = f"{format_count(self.tally.schedules, 'schedule')}, {status}"
-            self._progress.update(self._task, completed=min(elapsed, MINUTE), told=status)
-            self._progress_log.tell("exploring", round(min(elapsed, MINUTE)), round(MINUTE), status, unit=" s")
+            spent = min(self._limit.spent, MINUTE)
+            self._progress.update(self._task, completed=spent, told=status)
+            self._progress_log.tell("exploring", round(spent), round(MINUTE), status, unit=" s")
         else:
             self._progress.update(self._task, advance=1, told=status)
             self._progress_log.tell("exploring", self.tally.schedules, self.examples - self.options.start, status)

@@ -26,6 +26,7 @@ from ..explore.campaign.search_state import SearchState
 from ..explore.generate import generate, survey_single_faults
 from ..explore.storage.doubt_files import save_first_runs
 from ..explore.storage.unfinished_runs import UnfinishedRun, save_unfinished
+from ..explore.support.time_limits import TimeLimit
 from ..properties.verdict import Status
 from ..report.campaigns.stats import Tally
 from ..report.formatting import clean, format_count, format_speed
@@ -39,16 +40,25 @@ from .cores import count_usable_cores
 from .heartbeat import judging_limit
 from .interrupt import Interruptible
 
-__all__ = ["campaign_of", "complete_single_faults", "describe_failed_call", "pool_for", "run_into_results", "save_doubts"]
+__all__ = ["campaign_of", "complete_single_faults", "describe_failed_call", "pool_for", "run_into_results", "save_doubts", "start_limit"]
 
 _STORE_EVERY = 1.0
 """The real seconds between two updates of the suspects in a results file."""
 
 
-def campaign_of(options: Namespace) -> Campaign:
-    """Return the options that worker processes need."""
+def start_limit(options: Namespace, scenario: type[Scenario], seconds: float) -> TimeLimit:
+    """Start the time limit of a campaign.  It is infinite with `--examples`."""
+    if options.examples is not None:
+        seconds = inf
+    if options.dask:  # the CPU time of its workers cannot be read
+        return TimeLimit(seconds)
+    return TimeLimit.by_default(seconds, scenario)
+
+
+def campaign_of(options: Namespace, seconds: float = inf) -> Campaign:
+    """Return the options that worker processes need, if `seconds` remain of the search."""
     chosen = options.mutant, options.budget, options.faults, judging_limit(options), options.nemesis, options.persistence
-    return Campaign(options.scenario, options.seed, *chosen, defers=options.examples is None, folder=str(options.out))
+    return Campaign(options.scenario, options.seed, *chosen, seconds=seconds, folder=str(options.out))
 
 
 def complete_single_faults(options: Namespace, scenario: type[Scenario], tally: Tally) -> None:
@@ -96,7 +106,6 @@ class _Collector:
 
     def __init__(self, options: Namespace, results: Results, progress: Progress, state: SearchState[None]) -> None:
         self._state = state
-        self._campaign = campaign_of(options)
         self._options = options
         self._results = results
         self._progress = progress
@@ -113,24 +122,23 @@ class _Collector:
         self.samples: Counter[str] = Counter()
         self.unfinished: list[UnfinishedRun] = []
 
-    def run_missing(self, interrupt: Interruptible, limit: float) -> None:
-        """Run the schedules that the file lacks, up to `--examples` or for `limit` seconds."""
+    def run_missing(self, interrupt: Interruptible, limit: TimeLimit) -> None:
+        """Run the schedules that the file lacks, up to `--examples` or until the limit is reached."""
         options = self._options
-        is_timed = options.examples is None
-        due = self._began + limit if is_timed else inf
+        campaign = campaign_of(options, limit.seconds)
         missing = self._results.missing(options.seed, options.start, options.examples or 2**62, BATCH_SIZE)
 
         def stop() -> bool:
-            return self._look(interrupt) or time.monotonic() >= due
+            return self._look(interrupt) or limit.is_reached()
 
-        self._run(lambda pool: batches(pool, self._campaign, missing, stop, in_order=False, note=self._adopt_suspects))
+        self._run(campaign, lambda pool: batches(pool, campaign, missing, stop, in_order=False, note=self._adopt_suspects))
         self._state.deferred |= dict.fromkeys(self._state.suspicions.open)
 
-    def run_deferred(self, interrupt: Interruptible, limit: float) -> None:
-        """Run deferred schedules for `limit` seconds, or all in a campaign with a count."""
-        seconds = limit if self._options.examples is None else inf
-        run = partial(run_last_turns, seconds=seconds, in_order=False, note=self._adopt_suspects)
-        self._run(lambda pool: run(pool, self._campaign, self._state.list_deferred(), partial(self._look, interrupt)))
+    def run_deferred(self, interrupt: Interruptible, limit: TimeLimit) -> None:
+        """Run deferred schedules until the limit is reached."""
+        campaign = campaign_of(self._options, limit.seconds)
+        run = partial(run_last_turns, limit=limit, in_order=False, note=self._adopt_suspects)
+        self._run(campaign, lambda pool: run(pool, campaign, self._state.list_deferred(), partial(self._look, interrupt)))
 
     def _look(self, interrupt: Interruptible) -> bool:
         """Return True after Ctrl-C.  Store the suspects now and then, because this process may be killed too."""
@@ -149,9 +157,9 @@ class _Collector:
     def _adopt_suspects(self, batch: Batch) -> None:
         self._state.suspicions.adopt(batch.suspects)
 
-    def _run(self, run_batches: Callable[[Pool], Iterator[tuple[int, Batch | BaseException]]]) -> None:
+    def _run(self, campaign: Campaign, run_batches: Callable[[Pool], Iterator[tuple[int, Batch | BaseException]]]) -> None:
         began = time.monotonic()
-        with pool_for(self._options, self._campaign) as pool:
+        with pool_for(self._options, campaign) as pool:
             for start, batch in run_batches(pool):
                 if not isinstance(batch, Batch):
                     raise UsageError(f"the batch of schedules from {start} on was not run: {batch}; run the same command again to resume")
@@ -179,22 +187,25 @@ class _Collector:
         self._log.tell("exploring", done, self._total or done, told)
 
 
-def run_into_results(options: Namespace, scenario: type[Scenario], limit: float) -> int:
-    """Run the schedules that the file lacks, up to `--examples` or for `limit` seconds.  Return the exit code for the whole file."""
+def run_into_results(options: Namespace, scenario: type[Scenario], seconds: float) -> int:
+    """Run the schedules that the file lacks, up to `--examples` or for `seconds`.  Return the exit code for the whole file."""
     interrupt = Interruptible()
     code = scenario.mutant(options.mutant)._kp_private_hooks().digest_shared_code()
     with Results.of(options.results, campaign_of(options), code) as results:
         with interrupt, progress_bar(quiet=options.json) as progress:
+            limit = start_limit(options, scenario, seconds)
             # The workers count the runs, and the file has the totals.
-            state = SearchState[None](scenario, Tally(), options.seed, campaign_of(options).open_suspicions(scenario, tell))
+            state = SearchState[None](scenario, Tally(), options.seed, campaign_of(options).open_suspicions(scenario, tell, limit))
             collector = _Collector(options, results, progress, state)
             collector.run_missing(interrupt, limit)
+            cap_note = limit.describe_cap() if limit.is_reached() else ""
             if state.deferred and not interrupt():
-                collector.run_deferred(interrupt, limit)
+                collector.run_deferred(interrupt, limit.start_another(limit.seconds))
         state.close()
         collector.store_suspects(is_interrupted=bool(interrupt))
         report = results.report()
         report.tally.is_strict = options.strict
+        report.tally.cap_note = cap_note
         if not interrupt and len(report.seeds) == 1:  # each seed has its own list
             complete_single_faults(options, scenario, report.tally)
         save_doubts(options, scenario, report.tally, is_whole=not interrupt)

@@ -10,6 +10,7 @@ import msgspec
 from ..explore.campaign.suspicions import Suspicions
 from ..explore.storage.doubt_files import format_replay, save_first_runs
 from ..explore.support.options import ExploreOptions
+from ..explore.support.time_limits import TimeLimit
 from ..report.campaigns.decision import decide
 from ..report.campaigns.stats import Tally
 from ..report.doubts import advise_waiver, format_doubt, list_replay
@@ -47,12 +48,12 @@ def save_doubts(options: ExploreOptions, tally: Tally, name: str, owner: str, *,
 
 
 def open_suspicions(
-    options: ExploreOptions, scenario: type[Scenario], reference: str, owner: str, *, is_timed: bool, needs_test: bool = False
+    options: ExploreOptions, scenario: type[Scenario], reference: str, owner: str, *, limit: TimeLimit, needs_test: bool = False
 ) -> Suspicions:
     """Return the keeper of a test's suspects.  `needs_test` is as for `save_doubts`."""
     folder = options.portable(options.folder)
     command = options.replay_command if needs_test else format_replay
-    return Suspicions(scenario, reference, folder, owner, options.announce or options.tell, is_timed=is_timed, command=command)
+    return Suspicions(scenario, reference, folder, owner, options.announce or options.tell, limit=limit, command=command)
 
 
 def note_doubts(options: ExploreOptions, doubts: Sequence[Doubt]) -> None:

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import shlex
-import time
 import unittest
 from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager
+from math import inf
 from pathlib import Path
 from traceback import walk_tb
 
@@ -27,6 +27,7 @@ from ..explore.marked.gaps import GapFinder
 from ..explore.marked.scenario import CONCURRENT, MarkedTest
 from ..explore.storage.schedule_files import sanitize_name
 from ..explore.support.options import PROFILES, ExploreOptions
+from ..explore.support.time_limits import TimeLimit
 from ..properties._support.gc_control import gc_frozen
 from ..report.campaigns.stats import Tally
 from ..report.campaigns.threaded_code import describe_slow_starts
@@ -125,7 +126,8 @@ class MarkedSearch:
         self._tally = Tally(needs_calls=False, waive=list_waived(scenario.waive))
         owe_checks(self._tally.checks, scenario)
         owner = f"{scenario.reference} {options.seed}"
-        suspicions = open_suspicions(options, scenario, scenario.reference, owner, is_timed=False, needs_test=True)
+        self._time = TimeLimit.by_default(inf, scenario)
+        suspicions = open_suspicions(options, scenario, scenario.reference, owner, limit=self._time, needs_test=True)
         self._state = SearchState[None](scenario, self._tally, options.seed, suspicions)
         self._gaps = GapFinder(scenario, options.seed)
         self._leaks: list[str] = []
@@ -133,7 +135,6 @@ class MarkedSearch:
         self._concurrent = True
         self._has_raised = False
         self._replayed = 0
-        self._started = time.monotonic()
         self.error: BaseException | None = None
 
     def run(self) -> PropertyFailedError | None:
@@ -147,7 +148,7 @@ class MarkedSearch:
         warn_about_guards(self._scenario)
         try:
             prepare_process_hosts(self._scenario)
-            self._started = time.monotonic()  # loading a schema does not count
+            self._time = self._time.start_another(inf)  # loading a schema does not count
             if self._options.replay is not None:
                 return self._replay_requested(self._options.replay)
             with enforce_ctrl_c(), gc_frozen():
@@ -309,11 +310,10 @@ class MarkedSearch:
             self._options.notes["sequential"] = "yes"
             return None
         self._options.note_one_job("only machines can use more")
-        due = self._started + SECONDS
-        is_near_watchdog = time.monotonic() - self._started > watchdog.limit / 2
+        is_near_watchdog = self._time.wall_seconds > watchdog.limit / 2
 
         def is_out_of_time() -> bool:
-            return self._examples is None and self._tally.schedules >= self._least and time.monotonic() >= due
+            return self._examples is None and self._tally.schedules >= self._least and self._time.spent >= SECONDS
 
         record = search(
             self._scenario,
@@ -352,7 +352,7 @@ class MarkedSearch:
             if quiet.failure is not None:  # it depends on random numbers or on the clock
                 self._refuse_unmarked(quiet)
                 self._reporter.notes += self._suspect_simulation()
-            is_slow = time.monotonic() - self._started > _SLOW_RUN * self._tally.schedules  # otherwise the report follows at once
+            is_slow = self._time.wall_seconds > _SLOW_RUN * self._tally.schedules  # otherwise the report follows at once
             finding = self._reporter.shrink(record, announce=is_slow)
             self._run_and_catch(finding.record.schedule)
         lines = finding.summary_lines(evidence=self.error is None, verbose=self._options.verbose)

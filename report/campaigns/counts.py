@@ -169,6 +169,15 @@ class Counts(msgspec.Struct):
     """The runs in which no two calls overlapped."""
     work: dict[str, int] = {}
     """The work of the runs by their main nemesis.  The key is empty for a run that no nemesis drew."""
+    shortened: int = 0
+    """The runs whose nemesis has stopped early, because it had used its part of the time."""
+    cap_note: str = ""
+    """A clause that says that wall time has ended the search before its CPU time was spent.  The caller sets it."""
+
+    def describe_time_limits(self) -> str:
+        """Return how the time has cut the search short, or an empty string."""
+        shortened = f"{format_count(self.shortened, 'run')} shortened by the time limit" if self.shortened else ""
+        return ", ".join(filter(None, [shortened, self.cap_note]))
 
     def describe_lists(self) -> str:
         """Return how far the search got with its single faults and its held steps, or an empty string if it had neither."""
@@ -370,6 +379,7 @@ class Counts(msgspec.Struct):
             "busy",
             "damaged_reads",
             "serial_runs",
+            "shortened",
         ):
             setattr(self, name, getattr(self, name) + getattr(other, name))
         for name in ("struck", "idle", "operations", "properties", "errors", "threaded_code", "call_errors"):

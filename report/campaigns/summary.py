@@ -69,7 +69,7 @@ def _describe_activity(tally: Tally) -> Text:
         parts.append(tally.describe_longest())
     if tally.background_kinds and not tally.has_failed:
         parts.append(f"extra faults: {', '.join(clean(kind, 40) for kind in tally.background_kinds)}")
-    lines = [", ".join(filter(None, parts)), "" if tally.has_failed else tally.describe_lists()]
+    lines = [", ".join(filter(None, parts)), tally.describe_time_limits(), "" if tally.has_failed else tally.describe_lists()]
     return Text("\n".join(filter(None, lines)))
 
 
@@ -179,6 +179,7 @@ def _verdict(tally: Tally, *, lists_untried: bool) -> list[RenderableType]:
     untried = tally.describe_untried() if lists_untried else ""
     notes = (
         *([] if tally.has_failed else [tally.describe_longest(), tally.describe_lists(), untried]),
+        tally.describe_time_limits(),
         describe_failover(tally.failover, has_kills=tally.has_kills),
         background,
         *describe_errors(tally.errors),

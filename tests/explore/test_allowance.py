@@ -26,6 +26,7 @@ from killpoint.explore.campaign.loop import search
 from killpoint.explore.campaign.results import Results
 from killpoint.explore.generate import Generated
 from killpoint.explore.support.options import ExploreOptions, use
+from killpoint.explore.support.time_limits import TimeLimit
 from killpoint.properties import Converges
 from killpoint.report.campaigns.stats import Tally
 from killpoint.sim.recording.digest import BLOCK
@@ -181,7 +182,7 @@ def test_a_search_continues_without_counting_a_costly_schedule():
 @pytest.mark.parametrize(("seconds", "expected"), [(0.0, [3]), (60.0, [3, 7])])
 def test_the_first_deferred_schedule_always_runs(seconds, expected):
     numbers = []
-    assert run_deferred([3, 7], seconds, numbers.append) is None
+    assert run_deferred([3, 7], TimeLimit(seconds), numbers.append) is None
     assert numbers == expected
 
 
@@ -212,7 +213,7 @@ def catching_up(monkeypatch):
 @pytest.mark.usefixtures("five_schedules", "catching_up")
 @pytest.mark.nightly
 def test_the_summary_counts_the_schedules_without_a_turn(monkeypatch, capsys):
-    monkeypatch.setattr(search_state, "run_deferred", lambda numbers, _seconds, run_one: run_deferred(numbers, 0.0, run_one))
+    monkeypatch.setattr(search_state, "run_deferred", lambda numbers, _limit, run_one: run_deferred(numbers, TimeLimit(0), run_one))
     summary = run_test(machine(SlowToCatchUp))
     assert summary.startswith("4 schedules")
     assert "1 costly schedule deferred and not run" in summary
@@ -369,7 +370,7 @@ def test_a_check_that_fails_only_in_a_costly_run_is_caught(deferred):
 @pytest.mark.usefixtures("two_batches")
 @pytest.mark.medium
 def test_a_machine_reports_the_runs_that_got_no_turn(monkeypatch):
-    monkeypatch.setattr(search_state, "run_deferred", lambda tasks, _seconds, run_one: run_deferred(tasks, 0.0, run_one))
+    monkeypatch.setattr(search_state, "run_deferred", lambda tasks, _limit, run_one: run_deferred(tasks, TimeLimit(0), run_one))
     summary = run_test(make_machine([]))
     assert summary.startswith("3 schedules")
     assert "2 costly schedules deferred and not run" in summary

@@ -22,6 +22,7 @@ from killpoint.explore.campaign import finish, search_state, suspicions
 from killpoint.explore.campaign.abandon import RunAbandoned
 from killpoint.explore.campaign.suspicions import Suspicions
 from killpoint.explore.support.options import ExploreOptions, use
+from killpoint.explore.support.time_limits import TimeLimit
 from killpoint.properties._support.interruption import check_watcher
 from killpoint.sim.base.doubts import Doubt, Severity
 from killpoint.sim.recovery import availability, hangs
@@ -221,7 +222,7 @@ def test_a_machine_with_rules_keeps_its_failure_while_it_repeats_the_run(monkeyp
 
 def test_the_file_of_a_killed_worker_counts_even_if_an_earlier_search_left_one():
     def begin_search():
-        return Suspicions(systems.Dead, "suspected_systems:Dead", Path(".killpoint"), "seed 0", print, is_timed=True)
+        return Suspicions(systems.Dead, "suspected_systems:Dead", Path(".killpoint"), "seed 0", print, limit=TimeLimit(60))
 
     def leave_file():
         record = run(Schedule("Dead", 0, tuple(systems.call_and_kill(None))), systems.Dead)

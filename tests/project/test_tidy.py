@@ -364,7 +364,7 @@ ALLOWED = {
     ("sim/engines/slice_clock.py", "threading"): "asks which thread is calling",
     ("sim/engines/slice_clock.py", "time"): "the watchdog's clock, whose verdict says that it depends on the machine",
     ("sim/threaded/spinning.py", "time"): "gives a run up as unknown, and says that this depends on the machine",
-    ("explore/campaign/suspicions.py", "time"): "gives a confirmation up, which then has no result",
+    ("explore/support/time_limits.py", "time"): "decides how much is searched, shrunk and explained, and never a verdict",
     ("sim/engines/driving.py", "threading"): "asks which thread is calling",
     **{
         (f"explore/{name}.py", "threading"): "recognizes the functions of simulated threads and locks"
@@ -422,7 +422,6 @@ ALLOWED = {
     ("explore/support/workers.py", "threading"): "listens for a stop request while a batch runs",
     ("explore/campaign/sampling_timer.py", "threading"): "leaves other threads alone",
     ("explore/campaign/abandon.py", "time"): "limits the wait after a stop request",
-    ("explore/campaign/deferral.py", "time"): "limits the number of deferred schedules, like the search's own time limit",
     (
         "explore/campaign/check_timeout.py",
         "time",

@@ -317,8 +317,10 @@ def test_ctrl_c_saves_a_later_failure_and_ends_the_workers(tmp_path):
 
 
 @pytest.mark.parametrize("has_terminal", [False, True])
-def test_only_a_terminal_shows_the_progress(monkeypatch, has_terminal):
-    monkeypatch.setattr(progress, "_QUIET", 0.0)
+@pytest.mark.parametrize("wait", ["_QUIET", "_WITHOUT_TERMINAL"])
+def test_a_log_and_a_terminal_show_the_progress_after_their_own_wait(monkeypatch, has_terminal, wait):
+    monkeypatch.setattr(progress, "_QUIET", 3600.0)
+    monkeypatch.setattr(progress, wait, 0.0)
     lines = []
     explore(machine(Echo), 1, 2, tell=lines.append, has_terminal=has_terminal)
-    assert any("1 of 2 schedules" in line for line in lines) == has_terminal
+    assert any("1 of 2 schedules" in line for line in lines) == (has_terminal == (wait == "_QUIET"))

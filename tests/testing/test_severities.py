@@ -5,6 +5,7 @@ import pytest
 from killpoint import Scenario
 from killpoint.explore.campaign.suspicions import Suspect, Suspicions
 from killpoint.explore.support.options import ExploreOptions
+from killpoint.explore.support.time_limits import TimeLimit
 from killpoint.properties import Judged, Need, Status, Verdict
 from killpoint.report.campaigns.decision import decide
 from killpoint.report.campaigns.gaps import list_unjudged
@@ -97,13 +98,13 @@ DEFERRED = Suspect(1, "NoHang", "no call succeeded")
     ],
 )
 def test_the_gravest_suspect_of_each_property_sets_its_severity(tmp_path, others, options, severities):
-    suspicions = Suspicions(Scenario, "file.py:Scenario", tmp_path, "seed 0", print, is_timed=True)
+    suspicions = Suspicions(Scenario, "file.py:Scenario", tmp_path, "seed 0", print, limit=TimeLimit(60))
     suspicions.adopt([DEFERRED, *others])
     assert [doubt.severity for doubt in suspicions.close(**options)] == severities
 
 
 def test_a_failure_that_a_worker_has_proved_gets_the_first_turn_until_it_is_decided(tmp_path):
-    suspicions = Suspicions(Scenario, "file.py:Scenario", tmp_path, "seed 0", print, is_timed=True)
+    suspicions = Suspicions(Scenario, "file.py:Scenario", tmp_path, "seed 0", print, limit=TimeLimit(60))
     suspicions.adopt([DEFERRED, DEFERRED._replace(number=2, has_failed=True)])
     assert suspicions.sort([0, 1, 2]) == [2, 1, 0]
     suspicions.clear(2)

@@ -1,12 +1,14 @@
-"""A default search has minimums of schedules and of work.  They give way to a time limit, and the summary reports that."""
+"""A default search has a minimum of schedules.  It gives way to a time limit, and the summary reports that."""
 
 from __future__ import annotations
 
+from types import SimpleNamespace
 from typing import ClassVar
 
 import pytest
 
 from killpoint import Scenario, operation
+from killpoint.explore.support import time_limits
 from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.testing.machines import config
 from killpoint.testing.machines.length import Length
@@ -53,69 +55,53 @@ def test_a_given_number_has_no_time_limit():
 
 
 @pytest.mark.parametrize(
-    ("schedules", "work", "seconds", "is_enough"),
+    ("schedules", "seconds", "is_enough"),
     [
-        pytest.param(149, 5000, 59.0, False, id="too few schedules"),
-        pytest.param(200, 5000, 29.0, False, id="time is left"),
-        pytest.param(200, 1000, 30.0, True, id="both minimums are reached"),
-        pytest.param(200, 999, 45.0, False, id="a cheap system owes work"),
-        pytest.param(900, 10, 45.0, False, id="a tiny system owes schedules"),
-        pytest.param(1000, 10, 1.0, True, id="the most schedules"),
-        pytest.param(200, 249, 30.0, True, id="a costly system"),
-        pytest.param(150, 300, 50.0, True, id="a costly system that is late for its schedules"),
-        pytest.param(200, 999, 60.0, True, id="the limit"),
-        pytest.param(0, 0, 99.0, False, id="no schedule"),
+        pytest.param(149, 59.0, False, id="too few schedules"),
+        pytest.param(200, 29.0, False, id="time is left"),
+        pytest.param(150, 30.0, True, id="the minimum and the usual time"),
+        pytest.param(1000, 1.0, True, id="the most schedules"),
+        pytest.param(1, 60.0, True, id="the limit"),
+        pytest.param(0, 99.0, False, id="no schedule"),
     ],
 )
-def test_a_default_search_ends_at_its_minimums_or_its_limit(schedules, work, seconds, is_enough):
-    assert Length(150, 1000, 1000, 30.0, 60.0).is_enough(schedules, work, seconds) == is_enough
+def test_a_default_search_ends_at_its_minimum_or_its_limit(schedules, seconds, is_enough):
+    assert Length(150, 1000, 30.0, 60.0).is_enough(schedules, seconds) == is_enough
 
 
-def explore_slowly(monkeypatch, step, **given):
-    """Search on a computer that takes `step` seconds for each schedule.  Return the number of schedules, their work and the summary."""
+def explore_with_share(monkeypatch, share, **given):
+    """Search with a share of a core, where a schedule takes 6 CPU seconds.  Return the number of schedules and the summary."""
+    counted = []
+    add = Progress.add
+    monkeypatch.setattr(Progress, "add", lambda progress, record: (add(progress, record), counted.append(None)))
+    clocks = SimpleNamespace(process_time=lambda: 6.0 * len(counted), monotonic=lambda: 6.0 * len(counted) / share)
+    monkeypatch.setattr(time_limits, "time", clocks)
+    monkeypatch.setattr(time_limits, "running_workers", {})
     monkeypatch.setitem(config.PROFILES, "default", 2)
     monkeypatch.setattr(config, "DEFAULT_LIMIT", 60.0)
-    monkeypatch.setattr(Progress, "seconds", property(lambda progress: progress.position * step))
     kind, options = machine(Echo), ExploreOptions(seed=1, **given)
     with use(options):
         kind.TestCase().runTest()
-    return kind.tally.schedules, sum(kind.tally.work.values()), options.notes["summary"]
-
-
-@pytest.fixture
-def work_of_twelve(monkeypatch):
-    """Make the work of twelve schedules the minimum."""
-    _, work, _ = explore_slowly(monkeypatch, 0.0, examples=12)
-    monkeypatch.setattr(config, "DEFAULT_WORK", work)
+    return kind.tally.schedules, options.notes["summary"]
 
 
 @pytest.mark.medium
-@pytest.mark.usefixtures("work_of_twelve")
-@pytest.mark.parametrize("step", [2.5, 4.9])
-def test_a_cheap_system_does_the_same_work_on_a_busy_computer(monkeypatch, step):
-    schedules, _, summary = explore_slowly(monkeypatch, step, profile_given=True)
-    assert schedules == 12
-    assert "full search" not in summary
-
-
-@pytest.mark.medium
-@pytest.mark.usefixtures("work_of_twelve")
-def test_the_summary_says_how_much_work_the_time_limit_has_left_out(monkeypatch):
-    schedules, work, summary = explore_slowly(monkeypatch, 6.0, profile_given=True)
-    assert schedules == 10
-    assert summary.startswith(f"10 schedules, {100 * work // config.DEFAULT_WORK}% of a full search")
-
-
-@pytest.mark.medium
-def test_a_costly_system_stops_after_the_usual_time_and_reports_its_part_of_the_work(monkeypatch):
-    schedules, _, summary = explore_slowly(monkeypatch, 6.0, profile_given=True)
+@pytest.mark.parametrize("share", [1.0, 0.25])
+def test_a_busy_computer_runs_the_same_schedules(monkeypatch, share):
+    schedules, summary = explore_with_share(monkeypatch, share, profile_given=True)
     assert schedules == 5
-    assert summary.startswith("5 schedules, 0% of a full search")
+    assert "wall time" not in summary
 
 
 @pytest.mark.medium
-@pytest.mark.usefixtures("work_of_twelve")
-def test_a_given_number_is_exact_whatever_its_work(monkeypatch):
-    schedules, _, summary = explore_slowly(monkeypatch, 7.0, examples=9)
+def test_the_summary_says_that_wall_time_has_ended_the_search(monkeypatch):
+    schedules, summary = explore_with_share(monkeypatch, 0.1, profile_given=True)
+    assert schedules == 3
+    assert "cut short by wall time: only 18 s of CPU time in 180 s" in summary
+
+
+@pytest.mark.medium
+def test_a_given_number_is_exact_on_a_busy_computer(monkeypatch):
+    schedules, summary = explore_with_share(monkeypatch, 0.01, examples=9)
     assert schedules == 9
-    assert "full search" not in summary
+    assert "wall time" not in summary

@@ -13,6 +13,7 @@ from ....sim.faults import CompromiseKey, Hold, Kill, Partition, Pause, PowerLos
 from ....sim.faults.contract import Contract
 from ....sim.schedule import Action, Boundary, Inject
 from ....sim.session import Session
+from ...support.shortening import Cutoff
 from ..starts import is_aimed_at_start
 
 __all__ = ["LiveRun"]
@@ -37,7 +38,7 @@ class LiveRun:
     to the `contract` first.
 
     It also takes no action later than `most_work` events and wake-ups after the first fault that was not planned.  So a slow start cannot
-    leave a run without faults.  Such a run recovers and is checked like any other.
+    leave a run without faults.  The `cutoff` ends its actions at any point.  Such a run recovers and is checked like any other.
     """
 
     def __init__(
@@ -49,6 +50,7 @@ class LiveRun:
         planned: Iterable[Action] = (),
         *,
         most_work: float = inf,
+        cutoff: Cutoff | None = None,
     ) -> None:
         self.session = session
         self.world = session.world
@@ -59,6 +61,7 @@ class LiveRun:
         self._open: list[int] = []
         self._most_work = most_work
         self._last_work = inf
+        self._cutoff = cutoff
         for action in planned:
             self._plan(action)
 
@@ -71,9 +74,14 @@ class LiveRun:
     @property
     def is_over(self) -> bool:
         """True if the run takes no more actions."""
-        if self.world.stopped or self._has_spent_work():
+        if self.world.stopped or self._has_spent_work() or self.is_shortened:
             return True
         return self.session.applied >= self._most_actions or self.world.now + 2 * _TICK > self._until
+
+    @property
+    def is_shortened(self) -> bool:
+        """True if the run has used its part of the search's time."""
+        return self._cutoff is not None and self._cutoff.is_reached
 
     def _has_spent_work(self) -> bool:
         return self.world.event_log.digest.length >= self._last_work
@@ -83,12 +91,15 @@ class LiveRun:
 
     def wait(self, seconds: float, until: Callable[[], bool] = bool) -> None:
         """Process events for `seconds`, or until a condition holds."""
-        world = self.world
+        world, cutoff = self.world, self._cutoff
 
         def is_done_or_spent() -> bool:
-            return until() or self._has_spent_work()
+            if until() or self._has_spent_work():
+                return True
+            return cutoff is not None and cutoff.check(world.event_log.digest.length)
 
-        is_done = is_done_or_spent if self._most_work < inf else until  # it is called for each event
+        has_limit = self._most_work < inf or cutoff is not None
+        is_done = is_done_or_spent if has_limit else until  # it is called for each event
         deadline = min(world.now + seconds, self._until)
         while self._planned and self._planned[0].at <= deadline + _TICK and not self.is_over:
             if world.run_until(is_done, within=self._planned[0].at - _TICK - world.now):

@@ -45,7 +45,7 @@ def stale_leader(ctx: Context) -> Sequence[Action] | None:
 
 def play_phases(ctx: Context, session: Session, operations: Mapping[str, OperationSpec], phases: int) -> None:
     """Direct some phases of a run that has begun already, with calls of these `operations`."""
-    run = LiveRun(session, ctx.contract, MAX_ACTIONS, most_work=choose_most_work(ctx.scenario))
+    run = LiveRun(session, ctx.contract, MAX_ACTIONS, most_work=choose_most_work(ctx.scenario), cutoff=ctx._kp_start_cutoff())
     Director(ctx, run, operations, _draw_style(ctx), _draw_unit(ctx)).play(phases)
 
 
@@ -66,7 +66,7 @@ def _direct(ctx: Context, style: Style) -> Sequence[Action] | None:
     ctx.calls.collect_examples()
 
     def play(session: Session) -> None:
-        run = LiveRun(session, ctx.contract, MAX_ACTIONS, until, background, most_work=most_work)
+        run = LiveRun(session, ctx.contract, MAX_ACTIONS, until, background, most_work=most_work, cutoff=ctx._kp_start_cutoff())
         Director(ctx, run, session.operations, style, unit).play(phases)
         run.apply_remaining()
         session.end_faults_at(round(session.now + tuning.CLOSING_UNITS * unit, 4))

@@ -84,7 +84,7 @@ def long_runs(ctx: Context) -> Sequence[Action] | None:
     def play(session: Session, *, is_light: bool = False) -> None:
         if not is_light:
             session.limit_checks(max(round(work), _CHECK_STEPS))
-        live = LiveRun(session, ctx.contract, MAX_ACTIONS, until, background, most_work=most_work)
+        live = LiveRun(session, ctx.contract, MAX_ACTIONS, until, background, most_work=most_work, cutoff=ctx._kp_start_cutoff())
         LongRun(ctx, live, Traffic(ctx, live, session.operations, is_light=is_light), work, until).play(plans)
         live.apply_remaining()
         session.end_faults_at(min(round(session.now + 0.001, 4), until))
@@ -107,7 +107,7 @@ def play_long_run(ctx: Context, session: Session, operations: Mapping[str, Opera
     session.allow_catch_up()
     until = session.scenario._kp_duration() or inf
     most_work = _choose_limit(earlier=0)  # a rule does not know how long its search is
-    live = LiveRun(session, ctx.contract, MAX_ACTIONS, until, most_work=most_work)
+    live = LiveRun(session, ctx.contract, MAX_ACTIONS, until, most_work=most_work, cutoff=ctx._kp_start_cutoff())
     if live.is_over:
         return
     long_run = LongRun(ctx, live, Traffic(ctx, live, operations), min(_choose_budget(ctx), most_work), until)

@@ -84,7 +84,8 @@ REHEARSED = {
 
 def play_rounds(name: str, ctx: Context, session: Session, operations: Mapping[str, OperationSpec], phases: int) -> None:
     """Let a nemesis of `REHEARSED` continue a run, for about as long as `phases` of the director."""
-    rehearsal = Rehearsal(ctx, LiveRun(session, ctx.contract, MAX_ACTIONS, most_work=choose_most_work(ctx.scenario)), operations)
+    run = LiveRun(session, ctx.contract, MAX_ACTIONS, most_work=choose_most_work(ctx.scenario), cutoff=ctx._kp_start_cutoff())
+    rehearsal = Rehearsal(ctx, run, operations)
     with rehearsal.observe():
         REHEARSED[name].play(rehearsal, ceil(phases / _PHASES_PER_ROUND))
 
@@ -101,12 +102,12 @@ def _run_schedule(ctx: Context, player: _Player) -> Sequence[Action] | None:
     player.add_noise(ctx)
     has_leader = ctx.election_seconds is not None  # the measurement is a run of its own, so it must come first
     rounds = _EXPENSIVE_ROUNDS if has_leader or is_expensive(scenario) else _ROUNDS
-    most_work = ctx.calibration.most_work
+    until, most_work = scenario._kp_duration() or inf, ctx.calibration.most_work
     background = ctx.draw_backgrounds()
     ctx.calls.collect_examples()
 
     def play(session: Session) -> None:
-        run = LiveRun(session, ctx.contract, MAX_ACTIONS, scenario._kp_duration() or inf, background, most_work=most_work)
+        run = LiveRun(session, ctx.contract, MAX_ACTIONS, until, background, most_work=most_work, cutoff=ctx._kp_start_cutoff())
         rehearsal = Rehearsal(ctx, run, session.operations)
         with rehearsal.observe():
             player.play(rehearsal, rounds)

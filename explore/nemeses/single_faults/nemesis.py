@@ -200,7 +200,7 @@ def _make_context(outer: Context, seed: int, variant: int, *, impaired: int) -> 
     ctx = Context(
         outer.calibration, Random(seed), seed=seed, mutant=mutant, budget=budget, where=None, selects=selects, arguments=arguments
     )
-    ctx.budget_is_free = outer.budget_is_free
+    ctx.budget_is_free, ctx.is_sample = outer.budget_is_free, outer.is_sample
     settings = dict(ctx.header.settings)
     for name, values in ctx.scenario.settings.items():
         distinct = _list_distinct(values)
@@ -241,7 +241,7 @@ def _run_case(ctx: Context, case: Case) -> tuple[Record, str]:
 
     def play(session: Session) -> None:
         nonlocal shortfall
-        player = Player(ctx, session, unit)
+        player = Player(ctx, session, unit, ctx._kp_start_cutoff())
         with player.rehearsal.observe():
             if case.is_periodic:
                 player.play_hold(case.fault, case.operation)
@@ -263,7 +263,7 @@ def _run_case(ctx: Context, case: Case) -> tuple[Record, str]:
             if case.hit is not None:
                 player.play_after_point(is_outage=case.is_long and not player.is_loading)
         session.end_faults_at(max(ctx.header.calm_at, round(session.now + LATENCY, 4)))
-        shortfall = player.shortfall
+        shortfall = "the time limit ended it" if player.run.is_shortened else player.shortfall
 
     record = run_with(play, ctx.header, ctx.scenario, sample_faults(ctx))
     return record, shortfall

@@ -16,6 +16,7 @@ from ....sim.schedule import Boundary, Inject, Load
 from ....sim.session import Session
 from ....sim.threaded import ThreadEngine
 from ...inspection.cost import is_replicated
+from ...support.shortening import Cutoff
 from ..context import MAX_ACTIONS, Context
 from ..director.calls import Attempt, divide_operations
 from ..director.live_run import LiveRun
@@ -65,9 +66,9 @@ class Player:
         operation: The operation of such a call that is under way.
     """
 
-    def __init__(self, ctx: Context, session: Session, unit: float) -> None:
+    def __init__(self, ctx: Context, session: Session, unit: float, cutoff: Cutoff | None = None) -> None:
         most_actions = max(MAX_ACTIONS, 4 * (len(session.operations) + _REPEATS))
-        self.run = LiveRun(session, ctx.contract, most_actions, session.scenario._kp_duration() or inf)
+        self.run = LiveRun(session, ctx.contract, most_actions, session.scenario._kp_duration() or inf, cutoff=cutoff)
         self.rehearsal = Rehearsal(ctx, self.run, session.operations)
         self.has_served = False
         self.needs_load = False

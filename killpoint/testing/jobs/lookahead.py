@@ -49,11 +49,15 @@ class Declined(NamedTuple):
 
 
 class Failure(NamedTuple):
-    """The answer for a task that has failed, with the name and the content of its schedule's file if there is one."""
+    """The answer for a task that has failed, with the name and the content of its schedule's file if there is one.
+
+    `stops` is the worker's `Shortener.stops`, without which the test might draw another schedule.
+    """
 
     reason: str
     name: str = ""
     content: str = ""
+    stops: tuple[tuple[int, tuple[float, ...]], ...] = ()
 
 
 class _Passed(NamedTuple):
@@ -154,14 +158,15 @@ class Lookahead:
             self._receive()
         return self._accept(task, self._answers.pop(task))
 
-    def has_failed(self, task: Hashable) -> bool:
-        """Return True if a task has failed in a worker."""
-        return isinstance(self._setbacks.get(task), Failure)
+    def find_failure(self, task: Hashable) -> Failure | None:
+        """Return the answer of a task that has failed in a worker."""
+        answer = self._setbacks.get(task)
+        return answer if isinstance(answer, Failure) else None
 
     def confirm_pass(self, task: Hashable) -> None:
         """Raise NotDeterministicError if a task that has passed in the test's process has failed in a worker."""
-        failure = self._setbacks.get(task)
-        if isinstance(failure, Failure):
+        failure = self.find_failure(task)
+        if failure is not None:
             lines = [f"A worker failed in {task}, but the test's own process did not: {clean(failure.reason, 1000)}", *self._save(failure)]
             lines.append("Look for state that outlives a run, real time or randomness, or use --killpoint-jobs=1.")
             raise NotDeterministicError("\n".join(lines))

@@ -81,7 +81,8 @@ class BatchSearch:
         if counts is not None:
             self._progress.merge(counts)
             return None
-        if self._jobs.has_failed(batch):
+        if failure := self._jobs.find_failure(batch):
+            self._progress.suspicions.shortener.stops.update(failure.stops)
             self._progress.suspicions.failed.update(range(batch.done, batch.done + batch.size))
         found = self._run(batch, self._progress)
         if found is None:
@@ -129,5 +130,6 @@ class BatchSearch:
         progress = WorkerProgress(config, self._progress.tally, scenario, self._progress.suspicions, task.done)
         found = self._run(task, progress)
         if found is not None:
-            return describe_failure(found.record if isinstance(found, FailedRun) else found, scenario, config.name)
+            failure = describe_failure(found.record if isinstance(found, FailedRun) else found, scenario, config.name)
+            return failure._replace(stops=tuple(progress.suspicions.shortener.stops.items()))
         return Declined(_TARGETS) if progress.statistics.has_targets else progress.collect()

@@ -10,7 +10,7 @@ from math import inf
 from hypothesis import HealthCheck, Phase, settings
 from hypothesis.database import ExampleDatabase
 
-from ...explore.support.options import DEFAULT_LIMIT, DEFAULT_MOST, DEFAULT_SECONDS, DEFAULT_WORK, PROFILES, ExploreOptions, as_seed
+from ...explore.support.options import DEFAULT_LIMIT, DEFAULT_MOST, DEFAULT_SECONDS, PROFILES, ExploreOptions, as_seed
 from ..errors import KillpointWarning, warn_without_failing
 from ..hypothesis_adapter.machine_tests import get_seed, has_own_profile, has_reproduce_failure
 from .core import MachineCore
@@ -84,7 +84,7 @@ def configure(kind: type[MachineCore], assigned: settings, options: ExploreOptio
     is_random = options.seed_source == "default" and decorated is None and not chosen.derandomize
 
     count = _count(kind, chosen, options, own=own)
-    default = Length(PROFILES["default"], DEFAULT_MOST, DEFAULT_WORK, DEFAULT_SECONDS, DEFAULT_LIMIT)
+    default = Length(PROFILES["default"], DEFAULT_MOST, DEFAULT_SECONDS, DEFAULT_LIMIT)
     length = default if count is None else Length(count, count)
     reuses = is_random and Phase.reuse in chosen.phases
     return Config(options, name, chosen, as_seed(seed), length, chosen.database, reuses, source)

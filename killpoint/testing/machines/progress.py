@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import time
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
-from math import floor
 from pathlib import Path
 from typing import NamedTuple
 
@@ -15,6 +13,7 @@ from ...explore.campaign.deferral import describe_deferred
 from ...explore.campaign.search_state import SearchState
 from ...explore.campaign.suspicions import Suspect, Suspicions
 from ...explore.support.throttle import LOG_INTERVAL
+from ...explore.support.time_limits import TimeLimit
 from ...properties._support.interruption import check_watcher
 from ...report.campaigns.checked import describe_guesses, describe_judged
 from ...report.campaigns.failover import describe_failover
@@ -39,7 +38,10 @@ from .members import is_users, list_user_checks
 __all__ = ["Progress", "WorkerProgress", "events_of"]
 
 _QUIET = 5.0
-"""The seconds before a test first shows its progress."""
+"""The seconds before a test first shows its progress on a terminal."""
+
+_WITHOUT_TERMINAL = 60.0
+"""The seconds between two lines of progress in a log.  They show that a CI job is alive, and a usual search on an idle core prints none."""
 
 
 def events_of(record: Record) -> Iterator[str]:
@@ -70,12 +72,13 @@ class Progress:
         source = config.source
         self._owner = f"{config.options.node} {source.kind.__qualname__} {source.kind.mutant} {source.position}"
         self._needs_test = "<locals>" in scenario.__qualname__
+        self.limit = TimeLimit.by_default(config.length.limit, scenario)
         self.suspicions = suspicions or open_suspicions(
             config.options,
             scenario,
             find_reference(scenario, Path.cwd()),
             f"{self._owner} {config.seed}",
-            is_timed=config.is_default_search,
+            limit=self.limit,
             needs_test=self._needs_test,
         )
         self.config = config
@@ -90,8 +93,7 @@ class Progress:
         """The names that rules and invariants have passed to `find`."""
         self.replayed = 0
         self._digests: set[str] = set()
-        self._started = time.monotonic()
-        self._next_line = _QUIET
+        self._next_line = _QUIET if config.options.has_terminal else _WITHOUT_TERMINAL
         self._jobs = 1
         self._timer = check_watcher.listener if isinstance(check_watcher.listener, CheckTimer) else None
         if self._timer is not None:
@@ -99,22 +101,17 @@ class Progress:
 
     @property
     def seconds(self) -> float:
-        """The real time since the test began to explore."""
-        return time.monotonic() - self._started
+        """The seconds that have counted since the test began to explore."""
+        return self.limit.spent
 
     @property
     def position(self) -> int:
         """The number of schedules that have been counted or deferred."""
         return self.tally.schedules + self._count_deferred()
 
-    @property
-    def work(self) -> int:
-        """The work of the counted runs."""
-        return sum(self.tally.work.values())
-
     def is_enough(self, schedules: int) -> bool:
-        """Return True if the test may stop after this many schedules, with its work and its time so far."""
-        return self.config.length.is_enough(schedules, self.work, self.seconds)
+        """Return True if the test may stop after this many schedules, with its time so far."""
+        return self.config.length.is_enough(schedules, self.seconds)
 
     def _count_deferred(self) -> int:
         return sum(batch.size - batch.counted for batch in self.state.deferred.values())
@@ -165,14 +162,14 @@ class Progress:
                 self._timer.costs[name] += costs
 
     def show(self) -> None:
-        """Print the progress on a terminal, at growing intervals."""
-        config, done = self.config, self.tally.schedules
-        if not config.options.has_terminal or self.seconds < self._next_line:
+        """Print the progress at growing intervals on a terminal, and otherwise each minute."""
+        config, done, seconds = self.config, self.tally.schedules, self.limit.wall_seconds
+        if seconds < self._next_line:
             return
-        self._next_line = self.seconds + min(self.seconds, LOG_INTERVAL)
+        self._next_line = seconds + (min(seconds, LOG_INTERVAL) if config.options.has_terminal else _WITHOUT_TERMINAL)
         length = config.length
         goal = f"{length.least:,}" if done <= length.least else f"at most {length.most:,}"
-        config.options.tell(escape_line(f"{config.name}: {done:,} of {goal} schedules after {self.seconds:.0f} s"))
+        config.options.tell(escape_line(f"{config.name}: {done:,} of {goal} schedules after {seconds:.0f} s"))
 
     def write_notes(self, *, failed: bool) -> None:
         """Leave the summary where the pytest plugin finds it."""
@@ -181,10 +178,13 @@ class Progress:
         undecided = sum(counts.get("unknown", 0) for counts in tally.properties.values())
         parts = [
             format_count(tally.schedules, "schedule") + (f" ({format_count(repeats, 'repeat')})" if repeats else ""),
-            *([] if failed else self._describe_completion()),
             f"{tally.virtual_seconds:,.0f} virtual seconds",
             tally.faults_text,
         ]
+        if not failed and self.position < self.config.length.most and self.is_enough(self.position):
+            tally.cap_note = self.limit.describe_cap()
+        if cut_short := tally.describe_time_limits():
+            parts.append(cut_short)
         if self.replayed:
             parts.append(f"{format_count(self.replayed, 'saved schedule')} replayed")
         if tally.background_kinds and not failed:
@@ -208,7 +208,7 @@ class Progress:
             notes["single"] = tally.describe_lists()
             notes["untried"] = tally.describe_untried()
             notes["slow"] = "  ".join(describe_slow_starts(tally.threaded_code))
-            notes["costly"] = "; ".join(self._timer.describe_slow(self.seconds * self._jobs)) if self._timer is not None else ""
+            notes["costly"] = "; ".join(self._timer.describe_slow(self.limit.wall_seconds * self._jobs)) if self._timer is not None else ""
             notes["novelty"] = self._novelty_line()
         if options.statistics:
             notes["statistics"] = self.statistics.describe(options.node, self._stop_reason(failed=failed))
@@ -216,13 +216,6 @@ class Progress:
 
     def _is_out_of_time(self) -> bool:
         return self.tally.schedules < self.config.length.least and self.seconds >= self.config.length.limit
-
-    def _describe_completion(self) -> list[str]:
-        """Return how far the search got, if the time has ended it before its work or its most schedules."""
-        completion = self.config.length.measure_completion(self.position, self.work)
-        if completion >= 1 or not self.is_enough(self.position):
-            return []
-        return [f"{floor(100 * completion)}% of a full search"]
 
     def _add_own_doubts(self) -> None:
         """Give the tally what only the test knows: its rules and invariants, and its time limit."""
@@ -261,8 +254,6 @@ class Progress:
             return f"{length.limit:g} seconds had passed"
         if not self.is_enough(self.position):
             return "nothing left to do"
-        if self.work >= length.work:
-            return f"{length.seconds:g} seconds had passed, and the minimum of work was done"
         return f"{length.seconds:g} seconds had passed"
 
 

@@ -10,6 +10,7 @@ from killpoint.explore.campaign.loop import pin_failure, search
 from killpoint.explore.campaign.search_state import SearchState
 from killpoint.explore.campaign.suspicions import Suspect, Suspicions
 from killpoint.explore.support.catch_up import repeat_with_catch_up
+from killpoint.explore.support.time_limits import TimeLimit
 from killpoint.properties import Status, Verdict
 from killpoint.report.campaigns.stats import Tally
 from killpoint.sim.base.doubts import Doubt, Severity
@@ -160,7 +161,7 @@ def test_a_search_counts_each_schedule_up_to_its_first_failure():
 @pytest.fixture
 def state(tmp_path):
     """Return a search in which schedules 1 to 3 are deferred, 2 and 3 are suspected, and a worker has seen 3 fail."""
-    state = SearchState(Healthy, Tally(), 0, Suspicions(Healthy, "file.py:Healthy", tmp_path, "seed 0", print, is_timed=True))
+    state = SearchState(Healthy, Tally(), 0, Suspicions(Healthy, "file.py:Healthy", tmp_path, "seed 0", print, limit=TimeLimit(60)))
     state.deferred |= dict.fromkeys((1, 2, 3))
     state.suspicions.adopt([Suspect(2, "NoHang", "a stall"), Suspect(3, "Durable", "a loss", has_failed=True)])
     return state
