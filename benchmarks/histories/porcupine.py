@@ -1,13 +1,13 @@
 """Compare the speed and the verdicts of Killpoint and Porcupine.
 
-    python -m benchmarks.histories.porcupine PROGRAM [CASE ...]
+    python -m benchmarks.histories.porcupine [--limit 60] PROGRAM [CASE ...]
     python -m benchmarks.histories.porcupine PROGRAM --random 1000
 
 PROGRAM is built from `porcupine_judge/main.go`, which has the instructions.  It reads the format of `killpoint convert --to porcupine`, so
 the export is tested too.  The exit code is 1 if a verdict differs.
 
 The first form times some of the histories of `checkers.py`.  Seconds are the CPU time of the check alone, and megabytes are the peak
-of the whole process.  Porcupine runs on one core, and is stopped after 60 s or at 12 GB.
+of the whole process.  Porcupine runs on one core, and is stopped at 12 GB or after the limit, in seconds of wall time.
 
 The second form compares verdicts on random histories of 30 operations, with failures, timeouts and some wrong responses.
 """
@@ -32,7 +32,6 @@ from killpoint.properties.history import Complete, History, Invoke, Value
 from killpoint.properties.linearizability.checker import analyse
 from killpoint.properties.writers import ExportError, write_as
 
-LIMIT = 60
 VERDICTS = {"Ok": "valid", "Illegal": "invalid", "Unknown": "unknown"}
 HARD = [name for name in hard.CASES if name.startswith(("peers/", "twenty/0", "twenty/1"))]
 OBJECTS = [name for name, case in objects.CASES.items() if not case.comparisons and isinstance(case.specification, Register | KeyValue)]
@@ -79,7 +78,7 @@ def _argument(one: Operation, store: bool, begins: bool) -> Value:
     return argument
 
 
-def compare_speed(program: str, names: Sequence[str]) -> int:
+def compare_speed(program: str, names: Sequence[str], limit: int) -> int:
     """Print the table of timings, and return the number of differing verdicts."""
     table = Table("history", "Porcupine s", "its MB", "killpoint s", "times")
     different = 0
@@ -89,7 +88,7 @@ def compare_speed(program: str, names: Sequence[str]) -> int:
         with tempfile.TemporaryDirectory() as folder:
             path = Path(folder) / "history"
             write_as(convert_history(case.specification, case.generate(case.size)), path, "porcupine")
-            theirs = porcupine(program, [path], LIMIT)
+            theirs = porcupine(program, [path], limit)
         if not theirs:
             table.add_row(name, "out of memory", "", f"{ours.seconds:.3g}", "")
             continue
@@ -187,6 +186,7 @@ def main() -> int:
     parser = Parser(__doc__)
     parser.add_argument("program", type=Path, metavar="PROGRAM")
     parser.add_cases(HARD + OBJECTS)
+    parser.add_argument("--limit", type=parse_count, default=60, metavar="SECONDS", help="for Porcupine (default: %(default)s)")
     parser.add_argument("--random", type=parse_count, metavar="N", help="instead of the cases, compare N random histories of each kind")
     options = parser.parse_args()
     if not options.program.is_file():
@@ -194,7 +194,7 @@ def main() -> int:
     program = str(options.program.resolve())
     if options.random:
         return int(compare_verdicts(program, options.random) > 0)
-    return int(compare_speed(program, options.cases) > 0)
+    return int(compare_speed(program, options.cases, options.limit) > 0)
 
 
 if __name__ == "__main__":

@@ -1,6 +1,6 @@
 """Count the schedules that the default search needs for each bug of the textbook, and check that the correct systems pass.
 
-The search was designed with the half `design`.  Run `held_out` only to measure.  The exit status is 1 if a correct system fails.
+The search was designed with the pairs of `design`.  Run `held_out` only to measure.  The exit status is 1 if a correct system fails.
 
     python -m benchmarks.search.textbook held_out
 """
@@ -34,13 +34,13 @@ def run_search(scenario: type[Scenario], seed: int, examples: int, events: Count
 def main() -> int:
     """Print a row for each pair, and the totals."""
     parser = Parser(__doc__)
-    parser.add_argument("half", choices=("design", "held_out"))
+    parser.add_argument("part", choices=("design", "held_out"))
     parser.add_argument("names", nargs="*", help="the modules to run (default: all)")
     parser.add_argument("--seeds", type=int, nargs="+", default=[1, 2, 3])
     parser.add_argument("--examples", type=int, default=150, help="the most schedules for a broken system")
     parser.add_argument("--correct", type=int, default=150, help="the schedules for a correct system, with the first seed")
     options = parser.parse_args()
-    package = importlib.import_module(f"benchmarks.textbook.{options.half}")
+    package = importlib.import_module(f"benchmarks.textbook.{options.part}")
     names = options.names or [module.name for module in pkgutil.iter_modules(package.__path__)]
     finds: Counter[int] = Counter()
     alarms = 0

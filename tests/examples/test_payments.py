@@ -1,8 +1,7 @@
-"""The default search finds the mistakes in the guide on payments, and the correction passes."""
+"""The default search finds the mistakes in the example of payments, and the correction passes."""
 
 import doctest
 import os
-import re
 import subprocess
 import sys
 from pathlib import Path
@@ -11,19 +10,11 @@ import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
 EXAMPLE = ROOT / "examples/payments.py"
-GUIDE = (ROOT / "docs/how-to/test-a-payment.md").read_text(encoding="utf-8")
-SHOWN = dict(re.findall(r"payments\.py:(\w+)[^\n]*\n(.*?)```", GUIDE, re.DOTALL))
-SHOWN |= {
+SHOWN = {
     "NewKeys": "...NoDuplicates(charges) fails...",
     "GivesUp": "...Durable(buy) fails...",
     "TrustsWebhooks": "...NoDuplicates(shipments) fails...",
 }
-
-
-def test_the_guide_quotes_the_example():
-    source = " ".join(EXAMPLE.read_text(encoding="utf-8").split())
-    blocks = re.findall(r"```py\n(.*?)```", GUIDE, re.DOTALL)
-    assert [" ".join(block.split()) in source for block in blocks] == [True]
 
 
 @pytest.mark.slow

@@ -1,6 +1,7 @@
 """Another package can add a checker, a fault kind, a nemesis and a scenario, as docs/how-to/extend.md shows."""
 
 import os
+import re
 import shlex
 import shutil
 import subprocess
@@ -70,6 +71,17 @@ def test_each_command_finds_its_extension(shell, command, shown, tmp_path):
         assert '"reboot"' in saved.read_text()
         replayed = shell(f"killpoint replay {shlex.quote(str(saved))}")
         assert (replayed.returncode, shown in replayed.stdout) == (1, True), replayed.stderr
+
+
+def test_the_page_shows_whole_files_of_the_example():
+    page = (ROOT / "docs/how-to/extend.md").read_text(encoding="utf-8")
+    shown = dict(re.findall(r"```python\n# (\S+)\n(.*?)```", page, re.DOTALL))
+    (project,) = map(tomllib.loads, re.findall(r"```toml\n(.*?)```", page, re.DOTALL))
+    assert list(shown) == [f"{module}.py" for module in project["tool"]["setuptools"]["py-modules"]]
+    for name, source in shown.items():
+        assert (EXAMPLE / name).read_text(encoding="utf-8").partition("\n\n")[2] == source
+    groups = tomllib.loads((EXAMPLE / "pyproject.toml").read_text(encoding="utf-8"))["project"]["entry-points"]
+    assert project["project"]["entry-points"].items() <= groups.items()
 
 
 def test_naming_a_broken_entry_point_raises_one_sentence(tmp_path, monkeypatch):

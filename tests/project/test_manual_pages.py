@@ -105,6 +105,16 @@ def test_the_stale_key_cache_fails_as_the_page_shows_and_passes_with_the_fix(pas
 
 
 @pytest.mark.slow
+def test_the_shop_charges_twice_unless_it_keeps_its_key(paste, shell):
+    page = "docs/how-to/test-a-payment.md"
+    paste(page)
+    check_search(shell, blocks(page, "console")[0], "NoDuplicates(charges)", options="--jobs 1")
+    paste(page, *blocks(page, "py"))
+    fixed = shell("killpoint explore checkout.py:Checkout --examples 12 --jobs 1")
+    assert fixed.returncode == 0, fixed.stdout
+
+
+@pytest.mark.slow
 def test_the_small_quorum_fails_with_a_fork_and_passes_with_the_fix(paste, shell):
     page = "docs/how-to/test-a-cloned-node.md"
     paste(page)
