@@ -33,7 +33,7 @@ Other packages import only the following modules, and from each only the names t
 - To report errors: `base.doubts`, `base.frame_lines`, `base.frames`, `base.platform`, `base.user_errors`, `engines.error_log`,
   `base.marks`, `base.exit_status`, `base.error_replies`, `interpose.escapes`.
 - To reach a host's data: `disk`, `disk.digest`, `disk.states`, `interpose.filesystem.host_files`, `servers.contents`, `state`,
-  `state.reach`, `state.watch`.
+  `state.reach`, `state.references`, `state.watch`.
 - To follow its threads and tasks: `engines`, `engines.debugging`, `engines.stacks`, `trio_engine`, `threaded`, `base.thread_observer`,
   `base.trio_versions`, `interpose.current`, `interpose.inspection`, `interpose.process.signals`.
 - To find its source files: `apps.sources`, `base.hypothesis_constants`, `base.opened_files`, `base.origins`,

@@ -10,13 +10,13 @@ import ast
 import inspect
 import sys
 from collections.abc import Iterator
-from contextlib import suppress
 from functools import partial
 from types import CodeType, FunctionType, MethodType, ModuleType
 from weakref import WeakKeyDictionary
 
-from ...sim.base.frames import is_installed, is_program
 from ...sim.scenario import Scenario
+from ...sim.state.references import find_closure, find_globals, is_user_code, list_code, list_named, walk
+from ...sim.state.watch import find_module
 
 __all__ = ["declared_conditions", "is_mentioned"]
 
@@ -36,33 +36,30 @@ def declared_conditions(scenario: type[Scenario]) -> tuple[str, ...]:
 def is_mentioned(scenario: type[Scenario], name: str) -> bool:
     """Return True if the code of a scenario's programs has `name` as a string or as the keyword of an argument."""
     for function in _reach_code(scenario, [program for _, program in scenario._kp_list_programs()]):
-        constants = [constant for code in _with_nested(function) for constant in code.co_consts]
+        constants = [constant for code in list_code(function) for constant in code.co_consts]
         keywords = [keyword for constant in constants if isinstance(constant, tuple) for keyword in constant]
         if name in constants or name in keywords:
             return True
     return False
 
 
-def _reach_code(scenario: type[Scenario], pending: list[object]) -> Iterator[CodeType]:
-    """Yield the code of the user's functions that the `pending` objects may call."""
+def _reach_code(scenario: type[Scenario], roots: list[object]) -> Iterator[CodeType]:
+    """Yield the code of the system's functions that the roots may call."""
     package = scenario.__module__.partition(".")[0]
-    seen: dict[int, object] = {}
-    while pending:
-        thing = pending.pop()
-        if id(thing) not in seen:
-            seen[id(thing)] = thing
-            if isinstance(thing, FunctionType) and _is_users(thing, package):
-                yield thing.__code__
-            pending += _find_references(thing, package)
+    for thing in walk(roots, partial(_find_references, package=package)):
+        if isinstance(thing, FunctionType) and _is_under_test(thing, package):
+            yield thing.__code__
 
 
-def _is_users(thing: object, package: str) -> bool:
-    """Return True for a module, class or function of the scenario's own package, or of any code that is not an installed library."""
-    name = thing.__name__ if isinstance(thing, ModuleType) else getattr(thing, "__module__", None) or ""
-    file = getattr(sys.modules.get(name), "__file__", None) or ""
-    if name.partition(".")[0] == "killpoint":
-        return name.startswith("killpoint.model.")
-    return name.partition(".")[0] == package or (bool(file) and is_program(file) and not is_installed(file))
+def _is_under_test(thing: object, package: str) -> bool:
+    """Return True for a module, class or function of the user or of a bundled system.  `package` has the scenario."""
+    module = find_module(thing)
+    top = module.partition(".")[0]
+    if top == "killpoint":
+        return module.startswith("killpoint.model.")
+    if top == package:  # an installed package becomes the user's only when the first run enters its project
+        return True
+    return module in sys.modules and is_user_code(module)  # each further condition may be a doubt, so unknown code is left out
 
 
 def _find_references(thing: object, package: str) -> Iterator[object]:
@@ -76,25 +73,22 @@ def _find_references(thing: object, package: str) -> Iterator[object]:
     elif isinstance(thing, property):
         yield thing.fget
     elif isinstance(thing, FunctionType):
-        yield from _find_named_objects(thing, package) if _is_users(thing, package) else (getattr(thing, "__wrapped__", None),)
+        yield from _find_named_objects(thing, package) if _is_under_test(thing, package) else (getattr(thing, "__wrapped__", None),)
     elif isinstance(thing, type):
-        if _is_users(thing, package) and not issubclass(thing, Scenario):
+        if _is_under_test(thing, package) and not issubclass(thing, Scenario):
             yield from (member for _, member in _list_members(thing))
     elif callable(thing):
         yield type(thing)
 
 
 def _find_named_objects(function: FunctionType, package: str) -> Iterator[object]:
-    names = [name for code in _with_nested(function.__code__) for name in code.co_names]
-    for name in names:
-        found = function.__globals__.get(name)
+    names = list_named(function)
+    for found in find_globals(function, names).values():
         yield found
-        if isinstance(found, ModuleType) and _is_users(found, package):
-            yield from (vars(found).get(attribute) for attribute in names)
+        if isinstance(found, ModuleType) and _is_under_test(found, package):
+            yield from map(vars(found).get, names)
     yield from (*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values())
-    for cell in function.__closure__ or ():
-        with suppress(ValueError):  # the variable is not assigned yet
-            yield cell.cell_contents
+    yield from find_closure(function).values()
 
 
 def _list_members(cls: type) -> Iterator[tuple[str, object]]:
@@ -108,16 +102,9 @@ def _list_members(cls: type) -> Iterator[tuple[str, object]]:
                     hidden.add(name)
 
 
-def _with_nested(code: CodeType) -> Iterator[CodeType]:
-    yield code
-    for constant in code.co_consts:
-        if isinstance(constant, CodeType):
-            yield from _with_nested(constant)
-
-
 def _find_literals(code: CodeType) -> Iterator[str]:
     """Yield the literal names in a function's `sometimes` calls.  A function whose source cannot be read yields none."""
-    if not any("sometimes" in each.co_names for each in _with_nested(code)):
+    if not any("sometimes" in each.co_names for each in list_code(code)):
         return
     try:
         # The `if` makes an indented method parse as it is.

@@ -7,55 +7,41 @@ the trial only if an app is within reach of a program.  A search runs programs m
 from __future__ import annotations
 
 import gc
-import sys
-from collections.abc import Iterable, Iterator
-from types import CodeType, FunctionType, ModuleType
+from collections.abc import Collection, Iterable
+from functools import partial
+from types import FunctionType, ModuleType
 
-from ..state.holders import SCALARS, globals_of
-from ..state.packages import is_user_module
+from ..state.holders import globals_of
+from ..state.references import find_globals, is_user_code, list_captured, list_imports, list_named, walk
 from ..state.watch import find_module
 from .entry import App, app
 
 __all__ = ["can_reach_app"]
 
 _CONTAINERS = ("builtins", "collections", "functools", "types")
-_DEPTH = 8
+_DEPTH = 7
 """The most references to follow.  A wrapper is a few hops from its app, and a longer chain leads into the test's own data."""
 
 
 def can_reach_app(programs: Iterable[object]) -> bool:
     """Return True if the user's functions, objects and containers lead from a program to an app or to `killpoint.app`."""
-    level = list(programs)
-    modules = {*_CONTAINERS, *(find_module(program) for program in level if type(program) is FunctionType)}
-    seen: dict[int, object] = {}
-    for _ in range(_DEPTH):
-        if any(value is app or type(value) is App for value in level):
-            return True
-        new = {id(value): value for value in level if type(value) not in SCALARS and id(value) not in seen}
-        seen |= new
-        level = []
-        for value in new.values():
-            module = find_module(value)
-            if module in modules or is_user_module(module):
-                level += _list_references(value)
-    return False
+    roots = list(programs)
+    # The module of a program is followed even if it is installed.
+    others = {*_CONTAINERS, *(find_module(program) for program in roots if type(program) is FunctionType)}
+    return any(value is app or type(value) is App for value in walk(roots, partial(_list_references, others), _DEPTH))
 
 
-def _list_references(value: object) -> list[object]:
+def _list_references(others: Collection[str], value: object) -> list[object]:
+    module = find_module(value)
+    if module not in others and not is_user_code(module):
+        return []
     if issubclass(type(value), ModuleType):
         return []  # a function selects the attributes that it uses
     if type(value) is not FunctionType:
         return gc.get_referents(value)
-    names = list(_list_names(value.__code__))
-    found = [value.__globals__.get(name, sys.modules.get(name)) for name in names]
-    for module in [each for each in found if type(each) is ModuleType]:
-        attributes = {"app": app} if module.__name__ == "killpoint" else globals_of(module)  # its names are loaded on first use
+    names = list_named(value)
+    found = [*find_globals(value, names).values(), *list_imports(value, names)]
+    for imported in [each for each in found if type(each) is ModuleType]:
+        attributes = {"app": app} if imported.__name__ == "killpoint" else globals_of(imported)  # its names are loaded on first use
         found += map(attributes.get, names)
-    return [*found, value.__closure__, value.__defaults__, value.__kwdefaults__]
-
-
-def _list_names(code: CodeType) -> Iterator[str]:
-    yield from code.co_names
-    for constant in code.co_consts:
-        if isinstance(constant, CodeType):
-            yield from _list_names(constant)
+    return [*found, *list_captured(value)]

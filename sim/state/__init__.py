@@ -2,8 +2,8 @@
 
 `holders.py` reads and writes mutable objects, `watch.py` finds them and reports their changes, and `caches.py` recognizes the harmless
 changes.  `packages.py` knows which installed packages can be executed again.  `resets.py` undoes known changes of a
-run to client libraries, and `shared.py` follows the modules that the hosts of a scenario share.  `reach.py` distinguishes
-the hosts' state from the checks' state.
+run to client libraries, and `shared.py` follows the modules that the hosts of a scenario share.  `references.py` finds what a
+function may use, and `reach.py` thereby distinguishes the hosts' state from the checks' state.
 """
 
 from .caches import is_lazy_import

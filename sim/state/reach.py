@@ -7,18 +7,19 @@ of objects.  A module that is used as an object counts whole, and so does an ins
 from __future__ import annotations
 
 import gc
-import sys
 from collections.abc import Iterable, Iterator
-from types import CodeType, FrameType, FunctionType, ModuleType
+from itertools import islice
+from types import FrameType, FunctionType, ModuleType
 from typing import Any
 
-from .holders import SCALARS, attributes_of, globals_of
-from .packages import is_user_module
+from .holders import attributes_of, globals_of
+from .references import find_globals, is_user_code, list_captured, list_imports, list_named, walk
 from .watch import Change, find_module
 
 __all__ = ["Reach"]
 
 _MOST_OBJECTS = 100_000
+"""The objects that a walk may visit, in a fraction of a second.  A program's large data must not delay a warning."""
 _DYNAMIC = frozenset({"globals", "eval", "exec", "import_module", "__import__", "modules"})
 """The names through which a function can use a variable or a module without naming it."""
 
@@ -33,17 +34,13 @@ class Reach:
     """
 
     def __init__(self, roots: Iterable[object], barriers: Iterable[object] = ()) -> None:
-        self.objects = {id(each): each for each in barriers}
+        self._barriers = {id(each): each for each in barriers}
         self.packages: set[str] = set()
         self.is_complete = True
         self._globals: set[tuple[int, str]] = set()
-        pending = list(roots)
-        while pending and len(self.objects) < _MOST_OBJECTS:
-            value = pending.pop()
-            if type(value) not in SCALARS and id(value) not in self.objects:
-                self.objects[id(value)] = value
-                pending += self._visit(value)
-        if pending:
+        reached = walk(roots, self._visit)
+        self.objects = self._barriers | {id(each): each for each in islice(reached, _MOST_OBJECTS)}
+        if next(reached, None) is not None:
             self.is_complete = False
 
     def includes(self, change: Change) -> bool:
@@ -55,14 +52,16 @@ class Reach:
 
     def _visit(self, value: Any) -> Iterator[object]:
         """Note an object's package, and yield the objects that it leads to."""
+        if id(value) in self._barriers:
+            return
         kind, module = type(value), find_module(value)
-        is_own = is_user_module(module) or module == "__main__" or module not in sys.modules
+        is_own = is_user_code(module)
         if not is_own:
             self.packages.add(module.partition(".")[0])
         if kind is FunctionType:
-            yield from (value.__closure__, value.__defaults__, value.__kwdefaults__, vars(value))
+            yield from (*list_captured(value), vars(value))
             if is_own:
-                yield from self._follow_names(value.__code__, value.__globals__)
+                yield from self._follow_names(value)
         elif issubclass(kind, type):
             if is_own:
                 yield from (*attributes_of(value).values(), *type.__getattribute__(value, "__mro__"), kind)
@@ -72,17 +71,10 @@ class Reach:
         elif kind is not FrameType:
             yield from gc.get_referents(value)
 
-    def _follow_names(self, code: CodeType, namespace: dict[str, Any]) -> Iterator[object]:
-        """Yield the globals that code may use, and the modules that it may import."""
-        if not _DYNAMIC.isdisjoint(code.co_names):
+    def _follow_names(self, function: FunctionType) -> list[object]:
+        """Return the globals that a function may use, and the modules that it may import."""
+        names = list_named(function)
+        if not _DYNAMIC.isdisjoint(names):
             self.is_complete = False
-        for name in code.co_names:
-            self._globals.add((id(namespace), name))
-            yield from (namespace.get(name), sys.modules.get(name))
-            package = namespace.get("__package__")
-            while package:
-                yield sys.modules.get(f"{package}.{name}")
-                package = package.rpartition(".")[0]
-        for constant in code.co_consts:
-            if type(constant) is CodeType:
-                yield from self._follow_names(constant, namespace)
+        self._globals.update((id(function.__globals__), name) for name in names)
+        return [*find_globals(function, names).values(), *list_imports(function, names)]

@@ -28,7 +28,8 @@ from ..cpython.bytecode import list_code_parts
 from ..processes import ProcessProgram
 from ..scenario import Scenario
 from ..scenario.argument_pools import argument_pool
-from ..state.packages import is_user_module
+from ..state.references import find_globals, is_user_code, list_captured, list_named
+from ..state.watch import find_module
 
 __all__ = ["digest_value"]
 
@@ -101,13 +102,9 @@ def _list_parts(value: Any) -> Iterator[object]:
         yield from _list_instance_parts(value)
 
 
-def _is_users(module: object) -> bool:
-    return not isinstance(module, str) or module == "__main__" or module not in sys.modules or is_user_module(module)
-
-
 def _is_named_by_library(value: Any) -> bool:
     """Return True for a class or a function that a library defines at import, and not in a call."""
-    if _is_users(value.__module__):
+    if is_user_code(find_module(value)):
         return False
     found: object = sys.modules[value.__module__]
     for name in value.__qualname__.split("."):
@@ -118,7 +115,7 @@ def _is_named_by_library(value: Any) -> bool:
 def _list_module_parts(module: ModuleType) -> Iterator[object]:
     yield module.__name__
     is_namespace = "__path__" in vars(module) and not vars(module).get("__file__")
-    if is_namespace or _is_users(module.__name__):
+    if is_namespace or is_user_code(module.__name__):
         yield {name: value for name, value in vars(module).items() if not name.startswith("__")}
 
 
@@ -134,17 +131,9 @@ def _list_function_parts(function: FunctionType) -> Iterator[object]:
     yield from (function.__module__, function.__qualname__)
     if _is_named_by_library(function):
         return
-    yield from (function.__code__, function.__closure__, function.__defaults__, function.__kwdefaults__, vars(function))
-    names = function.__globals__
-    if _is_users(names.get("__name__")):
-        yield {name: names[name] for name in _list_names(function.__code__) if name in names}
-
-
-def _list_names(code: CodeType) -> Iterator[str]:
-    yield from code.co_names
-    for constant in code.co_consts:
-        if isinstance(constant, CodeType):
-            yield from _list_names(constant)
+    yield from (function.__code__, *list_captured(function), vars(function))
+    if is_user_code(function.__globals__.get("__name__", "")):  # `functools.wraps` replaces `__module__`
+        yield find_globals(function, list_named(function))
 
 
 def _list_instance_parts(value: Any) -> Iterator[object]:
