@@ -50,13 +50,13 @@ def list_code(code: CodeType) -> Iterator[CodeType]:
 
 def list_named(function: FunctionType) -> list[str]:
     """Return the names of the globals, attributes and modules in a function's code, in a fixed order."""
-    names = dict.fromkeys(name for code in list_code(function.__code__) for name in code.co_names)
-    return [name for name in names if not name.startswith("@")]  # pytest's rewritten assertions use such names
+    return list(dict.fromkeys(name for code in list_code(function.__code__) for name in code.co_names))
 
 
 def find_globals(function: FunctionType, names: Iterable[str]) -> dict[str, object]:
     """Return the function's globals that have one of these names."""
-    return {name: function.__globals__[name] for name in names if name in function.__globals__}
+    # pytest's rewritten assertions use modules whose names begin with "@".
+    return {name: function.__globals__[name] for name in names if name in function.__globals__ and name.isidentifier()}
 
 
 def list_imports(function: FunctionType, names: Iterable[str]) -> list[object]:

@@ -5,9 +5,7 @@ Names mostly overestimate the inputs, which leaves a failure unjudged, with a do
 
 from __future__ import annotations
 
-import sys
-from collections.abc import Iterable, Mapping
-from contextlib import suppress
+from collections.abc import Iterable, Iterator, Mapping
 from enum import Flag, auto
 from inspect import unwrap
 from types import FunctionType, MethodType, ModuleType
@@ -17,13 +15,12 @@ from hypothesis.stateful import RuleBasedStateMachine
 
 from ...properties.values import is_value
 from ...sim.cpython.names import list_names
+from ...sim.state import is_library
+from ...sim.state.references import find_closure, find_globals, is_user_code, walk
 from ..hypothesis_adapter.rules import Invariant, find_rule
 from .members import is_users, list_user_rules
 
 __all__ = ["Inputs", "find_inputs", "is_stateless"]
-
-_LIBRARIES = sys.stdlib_module_names | {"killpoint", "hypothesis", "pytest", "_pytest", "networkx"}
-"""The packages whose code is not followed, because it would lead to every name."""
 
 
 class Inputs(Flag):
@@ -48,60 +45,57 @@ class _Code:
 
     def __init__(self, machine: RuleBasedStateMachine, functions: Iterable[object]) -> None:
         self._machine = machine
-        self._seen: set[FunctionType] = set()
         self.used: set[str] = set()
         self.assigned: set[str] = set()
         self.mutable: set[str] = set()
-        for function in functions:
-            self._visit("", function)
+        roots = [function for member in functions for function in self._note_member("", member)]
+        for _ in walk(roots, self._note_function):
+            pass
 
-    def _visit(self, name: str, member: Any) -> None:
+    def _note_member(self, name: str, member: Any) -> Iterator[object]:
+        """Note a mutable object, and yield the function that a member calls."""
         if isinstance(member, property):
             member = member.fget
         elif isinstance(member, staticmethod | classmethod):
             member = member.__func__
         elif isinstance(member, MethodType):
-            self._visit(name, member.__func__)
+            yield from self._note_member(name, member.__func__)
         if isinstance(member, FunctionType):
-            self._visit_function(unwrap(member))
+            yield unwrap(member)
         elif not isinstance(member, type | ModuleType) and not is_value(member):
             self.mutable.add(name)
 
-    def _visit_function(self, function: object) -> None:
-        if not isinstance(function, FunctionType) or function in self._seen:
+    def _note_function(self, function: object) -> Iterator[object]:
+        """Note the names in a function, and yield the functions that it names."""
+        if not isinstance(function, FunctionType) or not _is_followed(function.__globals__.get("__name__", "")):
             return
-        package = function.__globals__.get("__name__", "").partition(".")[0]
-        if package in _LIBRARIES:
-            return
-        self._seen.add(function)
         used, assigned = list_names(function.__code__)
         self.used |= used
         self.assigned |= assigned
-        outer = _list_outer_variables(function, used)
+        outer = find_globals(function, used) | find_closure(function)
         outer |= {name: member for name, member in vars(self._machine).items() if name in used}
         for name, member in outer.items():
-            self._visit(name, member)
+            yield from self._note_member(name, member)
         for owner in (self._machine, *outer.values()):
             for members in _list_namespaces(owner):
                 for name in used & members.keys():
-                    self._visit(name, members[name])
+                    yield from self._note_member(name, members[name])
+
+
+def _is_followed(module: str) -> bool:
+    """Return True for the user's code, and for an installed package, whose helper may read the model too.
+
+    The history's graph comes from networkx, whose code would lead to every name.
+    """
+    return is_user_code(module) or (is_library(module) and module.partition(".")[0] != "networkx")
 
 
 def _list_namespaces(owner: object) -> list[Mapping[str, object]]:
     """Return the namespaces with an object's methods.  All bases count, because of `super()`."""
     if isinstance(owner, ModuleType):
-        return [] if owner.__name__.partition(".")[0] in _LIBRARIES else [vars(owner)]
+        return [vars(owner)] if _is_followed(owner.__name__) else []
     kind = owner if isinstance(owner, type) else type(owner)
-    return [vars(base) for base in kind.__mro__ if base.__module__.partition(".")[0] not in _LIBRARIES]
-
-
-def _list_outer_variables(function: FunctionType, names: Iterable[str]) -> dict[str, object]:
-    # pytest's rewritten assertions use modules whose names begin with "@".
-    found = {name: function.__globals__[name] for name in names if name in function.__globals__ and name.isidentifier()}
-    for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
-        with suppress(ValueError):  # it is not assigned yet
-            found[name] = cell.cell_contents
-    return found
+    return [vars(base) for base in kind.__mro__ if _is_followed(base.__module__)]
 
 
 def find_inputs(machine: RuleBasedStateMachine, invariant: Invariant) -> Inputs:
