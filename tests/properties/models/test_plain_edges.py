@@ -1,5 +1,6 @@
 """Each comparison between a plain class and a history, beside a history that differs only in that point."""
 
+from collections import deque
 from dataclasses import dataclass
 from enum import Enum
 
@@ -43,6 +44,26 @@ def test_every_part_of_a_result_is_compared(result, right, wrong):
             return result
 
     assert [judge(Constant, ("get", None, answer)).status for answer in (right, wrong)] == ["valid", "invalid"]
+
+
+class RateLimiter:
+    """Admits a user unless that user has had one of the last three admissions."""
+
+    def __init__(self):
+        self.admitted = deque(maxlen=3)
+
+    def admit(self, user):
+        if user in self.admitted:
+            return False
+        self.admitted.append(user)
+        return True
+
+
+@pytest.mark.parametrize(("others", "is_admitted"), [("bc", False), ("bcd", True), ("bcdefg", True)])
+def test_a_bounded_deque_forgets_its_oldest_item_in_every_copy_of_a_model(others, is_admitted):
+    before = [("admit", user, True) for user in "a" + others]
+    statuses = [judge(RateLimiter, *before, ("admit", "a", answer)).status for answer in (is_admitted, not is_admitted)]
+    assert statuses == ["valid", "invalid"]
 
 
 class ClosedError(Exception): ...

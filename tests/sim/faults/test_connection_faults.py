@@ -279,11 +279,11 @@ def test_a_follower_with_a_timeout_longer_than_calm_passes_with_a_warning():
     assert any(doubt.code == "short-calm" for record in records for doubt in record.doubts)
 
 
-def drop_in_a_machine(follower):
+def drop_in_a_machine(follower, fault=None):
     state = type("Steps", (ClusterMachine,), {"scenario": follower})()
     state.start()
     state.advance(0.3)
-    state.inject(ConnectionDrop(target="follower"))
+    state.inject(fault or ConnectionDrop(target="follower"))
     state.teardown()
     return state.cluster._kp_record
 
@@ -300,6 +300,46 @@ def test_a_machine_gives_a_follower_time_to_notice_a_dropped_connection():
 def test_a_machine_finds_a_follower_that_waits_on_a_dropped_connection_for_ever():
     with pytest.raises(PropertyFailedError, match="Converges"):
         drop_in_a_machine(make_follower())
+
+
+def make_upload(timeout):
+    """Return a scenario whose store reads one upload at a time, so that a dead connection blocks the retry until `timeout`."""
+
+    def store(host):
+        host.observe(text=None)
+        listener = socket.create_server(("", PORT))
+        while True:
+            connection, _ = listener.accept()
+            connection.settimeout(timeout)
+            with suppress(OSError), connection, connection.makefile() as stream:
+                host.observe(text=stream.readline())
+
+    def upload(host):
+        host.observe(text="whole\n")
+        while True:
+            with suppress(OSError), socket.create_connection(("store", PORT)) as connection:
+                connection.sendall(b"who")
+                time.sleep(0.5)
+                connection.sendall(b"le\n")
+                break
+        time.sleep(100_000)
+
+    class Upload(Scenario):
+        hosts = {"store": store, "uploader": upload}
+        run_for = 1.0
+        faults = faults.connections()
+        properties = [Converges("text")]
+
+    return Upload
+
+
+@pytest.mark.medium
+def test_a_server_gets_time_to_notice_a_reset_that_only_its_client_has_seen():
+    reset = ConnectionReset(target="store", half_open=True)
+    record = drop_in_a_machine(make_upload(timeout=60.0), reset)
+    assert "short-calm" in [doubt.code for doubt in record.doubts]
+    with pytest.raises(PropertyFailedError, match="Converges"):
+        drop_in_a_machine(make_upload(timeout=None), reset)
 
 
 def make_caller(timeout):
