@@ -12,7 +12,7 @@ import signal
 import threading
 import time
 from collections.abc import Callable, Container, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from types import FrameType
 
 from ...properties._support.interruption import check_watcher
@@ -23,6 +23,7 @@ from ...sim.machine import MachineWorld
 from ...sim.world import open_worlds
 from ..storage.unfinished_runs import find_unfinished, save_unfinished
 from ..support.options import current
+from ..support.time_limits import TimeLimit, call_when_reached
 
 __all__ = ["SHOW_CURSOR", "SPARE", "RunAbandoned", "abandon_after", "abandon_runs", "enforce_ctrl_c", "interruptible", "spare_runs"]
 __all__ += ["abandon_at_sigterm"]
@@ -162,34 +163,6 @@ def abandon_runs(stop: Callable[[], bool]) -> Iterator[None]:
                 _exit_process()
             ended.wait(POLL)
 
-    with _watch_in_thread(watch, ended):
-        yield
-
-
-@contextmanager
-def abandon_after(seconds: float) -> Iterator[None]:
-    """Make the runs that begin inside the block raise `RunAbandoned` at their next event, once `seconds` of real time have passed.
-
-    No host is interrupted between two events, because the process has to stay fit for further runs.
-    """
-    if seconds > threading.TIMEOUT_MAX:
-        yield
-        return
-    ended = threading.Event()
-    earlier = _list_driven_worlds()
-
-    def watch() -> None:
-        ended.wait(max(seconds, GRACE))
-        while not ended.is_set():
-            _abandon_driven_worlds(spared=earlier)
-            ended.wait(POLL)
-
-    with _watch_in_thread(watch, ended):
-        yield
-
-
-@contextmanager
-def _watch_in_thread(watch: Callable[[], None], ended: threading.Event) -> Iterator[None]:
     thread = threading.Thread(target=watch, name="killpoint stop", daemon=True)
     thread.start()
     try:
@@ -197,6 +170,15 @@ def _watch_in_thread(watch: Callable[[], None], ended: threading.Event) -> Itera
     finally:
         ended.set()
         thread.join()
+
+
+def abandon_after(limit: TimeLimit, spare: float = 0.0) -> AbstractContextManager[None]:
+    """Make the runs that begin inside the block raise `RunAbandoned` at their next event, `spare` seconds after the limit.
+
+    No host is interrupted between two events, because the process has to stay fit for further runs.
+    """
+    spared = _list_driven_worlds()
+    return call_when_reached(limit.start_another(max(limit.left + spare, GRACE)), lambda: _abandon_driven_worlds(spared))
 
 
 @contextmanager

@@ -30,7 +30,7 @@ from ..storage.unfinished_runs import UnfinishedRun, find_unfinished
 from ..support.sources import LoadedSources, ModuleSource
 from ..support.time_limits import TimeLimit
 from .abandon import RunAbandoned, abandon_at_sigterm
-from .check_timeout import LONGEST, CheckTimer, check_time_limit, monitor_checks
+from .check_timeout import LONGEST, make_check_timer, monitor_checks
 from .coverage import make_empty_tally
 from .loop import search
 from .profiler import Sampler
@@ -198,7 +198,7 @@ def run_for_parent(campaign: Campaign, first: int, examples: int) -> Batch:
     Slow checks print nothing here, because the parent reports progress.  After the first batch, loaded objects are frozen so that later
     garbage collections skip them.
     """
-    patience, sampler = CheckTimer(lambda _line: None, limit=check_time_limit(campaign.judging)), Sampler()
+    patience, sampler = make_check_timer(lambda _line: None, campaign.judging), Sampler()
     loaded = _loaded_sources()
     with monitor_checks(patience), sample_main_thread(patience.enforce_limit, sampler.record_sample):
         code = _code_digest(campaign.scenario, campaign.faults, campaign.mutant)

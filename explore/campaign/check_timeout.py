@@ -19,12 +19,13 @@ from types import FrameType
 
 from ...properties._support.interruption import CheckScope, Interrupted, check_watcher
 from ...sim.recording import Chronicle
+from ..support.time_limits import TimeLimit
 from .sampling_timer import TICK
 
-__all__ = ["BRIEF", "LONGEST", "CheckTimer", "check_time_limit", "monitor_checks", "seconds_in"]
+__all__ = ["BRIEF", "LONGEST", "CheckTimer", "check_time_limit", "make_check_timer", "monitor_checks", "seconds_in"]
 
 LONGEST = 60.0
-"""The default time limit for checking one property on one run, in seconds of real time."""
+"""The default time limit for checking one property on one run, in seconds."""
 
 BRIEF = 10.0
 """The time limit when the whole exploration has only a minute, so that one hard history cannot use it up."""
@@ -72,7 +73,8 @@ def seconds_in(variable: str, usual: float, what: str) -> float:
 class CheckTimer:
     """A listener that reports slow checks and interrupts them after `limit` seconds.
 
-    It first calls `tell` with a progress line after `seconds`, and then at growing intervals.
+    It first calls `tell` with a progress line after `seconds`, and then at growing intervals.  With `counts_cpu`, the limit
+    is a default one (`support/time_limits.py`).
     """
 
     def __init__(
@@ -82,11 +84,14 @@ class CheckTimer:
         seconds: float = 5.0,
         limit: float = float("inf"),
         clock: Callable[[], float] = time.monotonic,
+        counts_cpu: bool = False,
     ) -> None:
         self._tell = tell
         self._seconds = seconds
         self._limit = limit
         self._clock = clock
+        self._time = TimeLimit(limit, counts_cpu=counts_cpu)
+        """Gives the part of the wall time that counts, since the latest check began."""
         self._active_checks: list[Callable[[], str]] = []
         self._since = self._due = self._next = 0.0
         self._name = ""
@@ -103,6 +108,7 @@ class CheckTimer:
         self._active_checks.append(told)
         if len(self._active_checks) == 1:
             self._name = name
+            self._time = self._time.start_another(self._limit)
             self._since = self._next = self._clock()
             self._due = self._since + self._seconds
 
@@ -143,7 +149,7 @@ class CheckTimer:
 
     def _interrupt_reason(self, passed: float) -> str:
         """Return the reason to interrupt a check that has run for `passed` seconds, or an empty string."""
-        if passed >= self._limit:
+        if passed >= self._limit and passed * self._time.rate >= self._limit:
             return f"not decided within {self._limit:g} s, which depends on the machine (KILLPOINT_JUDGING sets another limit)"
         if passed >= GRACE and check_watcher.stop():
             check_watcher.stopped = True
@@ -177,6 +183,11 @@ class CheckTimer:
         if why:
             looks[place] -= round(AGAIN / TICK)
             raise Interrupted(why)
+
+
+def make_check_timer(tell: Callable[[str], None], usual: float = LONGEST) -> CheckTimer:
+    """Return a timer with the limit of `check_time_limit`.  Only a limit that the user has given counts wall time."""
+    return CheckTimer(tell, limit=check_time_limit(usual), counts_cpu=not os.environ.get("KILLPOINT_JUDGING"))
 
 
 _BOOKKEEPING = tuple(

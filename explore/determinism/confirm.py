@@ -12,7 +12,6 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
-import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
@@ -34,12 +33,13 @@ from ...sim.session import PLAYERS, run
 from ..campaign.abandon import RunAbandoned, abandon_after
 from ..references import read
 from ..support.hash_seeds import read_hash_seed
+from ..support.time_limits import TimeLimit, count_as_worker
 from ..support.user_modules import list_child_path
 
 __all__ = ["INTERRUPTED", "Confirmation", "confirm", "confirm_meanwhile", "foreign_environment", "fresh_environment"]
 
 PATIENCE = 300.0
-"""The timeout of the fresh process, in seconds of real time."""
+"""The most seconds of wall time for the fresh process, whatever the limit of its caller."""
 
 _SPIN = "crash:NeverYields"
 """The failure of a host that the watchdog interrupted.  How far its loop got depends on real time, so the digests may differ."""
@@ -105,25 +105,26 @@ def confirm(path: Path, record: Record) -> Confirmation:
 
 @contextmanager
 def confirm_meanwhile(
-    path: Path, record: Record, stop: Callable[[], bool] = lambda: False, due: float = inf
+    path: Path, record: Record, stop: Callable[[], bool] = lambda: False, limit: TimeLimit | None = None
 ) -> Iterator[Callable[[], Confirmation]]:
     """Replay a schedule file in a fresh process while the block runs.  Yield a function that waits for the result.
 
-    The wait ends when `time.monotonic` reaches `due`.  A hang has been proved already, so the process only glances at it.  If that does
+    The wait ends at the `limit`.  A hang has been proved already, so the process only glances at it.  If that does
     not repeat the failure, another process replays it in full.
     """
+    limit = limit or TimeLimit(inf)
     if needs_this_process(record.schedule):
-        yield partial(_confirm_here, path, record, stop, due)
+        yield partial(_confirm_here, path, record, stop, limit)
         return
     is_hang = record.failure is not None and record.failure.name == "NoHang"
     is_brief = is_hang and not record.schedule.catch_up and not record.schedule.keeps_fault  # a glance would change their digests
-    with _start_replay(path, record, stop, due, ["--glance"] if is_brief else []) as wait:
+    with _start_replay(path, record, stop, limit, ["--glance"] if is_brief else []) as wait:
 
         def conclude() -> Confirmation:
             result = wait()
             if not is_brief or not (result.differs or result is _UNFINISHED):
                 return result
-            with _start_replay(path, record, stop, due, []) as wait_in_full:
+            with _start_replay(path, record, stop, limit, []) as wait_in_full:
                 return wait_in_full()
 
         yield conclude
@@ -135,14 +136,14 @@ def needs_this_process(schedule: Schedule) -> bool:
     return is_cell_reference(schedule.scenario) or is_cell_reference(machine) or ":<locals>." in machine
 
 
-def _confirm_here(path: Path, record: Record, stop: Callable[[], bool], due: float) -> Confirmation:
+def _confirm_here(path: Path, record: Record, stop: Callable[[], bool], limit: TimeLimit) -> Confirmation:
     """Replay a file as `killpoint.load` would.  The result never has `differs`, because a diagnosis needs fresh processes."""
     assert record.failure is not None, "only a failure can be confirmed"
     if stop():
         return INTERRUPTED
     players = dict(PLAYERS)
     try:
-        with ignoring_breakpoints(), abandon_after(min(due - time.monotonic(), PATIENCE)):
+        with ignoring_breakpoints(), abandon_after(limit), abandon_after(TimeLimit(PATIENCE)):
             filed, scenario = read(path)
             again = run(filed.schedule, scenario)
     except RunAbandoned:
@@ -163,7 +164,7 @@ def _confirm_here(path: Path, record: Record, stop: Callable[[], bool], due: flo
 
 @contextmanager
 def _start_replay(
-    path: Path, record: Record, stop: Callable[[], bool], due: float, flags: list[str]
+    path: Path, record: Record, stop: Callable[[], bool], limit: TimeLimit, flags: list[str]
 ) -> Iterator[Callable[[], Confirmation]]:
     if stop():
         yield lambda: INTERRUPTED
@@ -177,21 +178,21 @@ def _start_replay(
     except OSError as error:
         yield partial(Confirmation, False, f"NOT confirmed: a fresh process could not be started ({error.strerror})")
         return
-    with process:
+    with process, count_as_worker(process.pid):
         try:
-            yield partial(_await_confirmation, process, record, stop, due)
+            yield partial(_await_confirmation, process, record, stop, limit)
         finally:
             process.kill()
 
 
-def _wait(process: subprocess.Popen[str], stop: Callable[[], bool], due: float) -> subprocess.CompletedProcess[str] | None:
-    """Return the result of a process, or None after `PATIENCE` seconds, at `due` or when `stop` returns True."""
-    due = min(due, time.monotonic() + PATIENCE)
+def _wait(process: subprocess.Popen[str], stop: Callable[[], bool], limit: TimeLimit) -> subprocess.CompletedProcess[str] | None:
+    """Return the result of a process, or None after `PATIENCE` seconds, at the limit or when `stop` returns True."""
+    patience = TimeLimit(PATIENCE)
     while not stop():
         with suppress(subprocess.TimeoutExpired):
             output, errors = process.communicate(timeout=0.1)
             return subprocess.CompletedProcess(process.args, process.returncode, output, errors)
-        if time.monotonic() >= due:  # only now, so that a result that is ready counts
+        if limit.is_reached() or patience.is_reached():  # only now, so that a result that is ready counts
             break
     return None
 
@@ -211,12 +212,12 @@ def _describe_end(ended: subprocess.CompletedProcess[str]) -> str:
     return f"{how}: {clean(complaint, 300)}"
 
 
-def _await_confirmation(process: subprocess.Popen[str], record: Record, stop: Callable[[], bool], due: float) -> Confirmation:
+def _await_confirmation(process: subprocess.Popen[str], record: Record, stop: Callable[[], bool], limit: TimeLimit) -> Confirmation:
     assert record.failure is not None, "only a failure can be confirmed"
-    ended = _wait(process, stop, due)
+    ended = _wait(process, stop, limit)
     if stop():  # Ctrl-C reaches the fresh process too
         return INTERRUPTED
-    if ended is None and time.monotonic() >= due:
+    if ended is None and limit.is_reached():
         return Confirmation(False, "not replayed in a fresh process within the time limit")
     if ended is None:
         return Confirmation(False, f"NOT confirmed: a fresh process did not finish within {PATIENCE:.0f} s")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Sequence
 
 from msgspec.structs import replace
@@ -17,21 +16,28 @@ from ...sim.engines.debugging import ignoring_breakpoints
 from ...sim.record import Record
 from ...sim.rerun import describe_mismatch, rerun
 from ...sim.scenario import Scenario
+from ..support.time_limits import TimeLimit
 from .files import compare
 from .observer import CrashObserver, ObservedCrash, ObservedDiskOperation
 from .partial import partial_updates
 from .syncs import missing_syncs
 from .trials import CrashTrials, OutOfRunsError
 
-__all__ = ["explain_crashes"]
+__all__ = ["LIMIT", "explain_crashes", "has_crashed_disk"]
 
 LIMIT = 10.0
-"""Seconds of real time after which no further trial begins."""
+"""Seconds after which no further trial begins."""
 
 CRASHES, LOST, FILES = 3, 4, 6
 """The most crashes in a report, and the most lost calls and files for each."""
 
 _SQLITE_FIX = "SQLite makes this call; run `PRAGMA synchronous = EXTRA`, and use a journal mode other than OFF or MEMORY"
+
+
+def has_crashed_disk(record: Record) -> bool:
+    """Return True if a run has both a crash and disk operations, so that `explain_crashes` needs further runs."""
+    crashed = any(isinstance(event, Incident) and event.kind in ("kill", "power-loss") for event in record.history)
+    return crashed and bool(record.statistics.disk_operations)
 
 
 def explain_crashes(record: Record, scenario: type[Scenario], stop: Callable[[], bool] = lambda: False) -> CrashReport | None:
@@ -40,8 +46,7 @@ def explain_crashes(record: Record, scenario: type[Scenario], stop: Callable[[],
     Return None unless a crash interrupted a disk operation, changed a file, or has a suggestion.  `stop` is called before each extra run.
     Cost: one traced run, and up to `trials.RUNS` more.
     """
-    crashed = any(isinstance(event, Incident) and event.kind in ("kill", "power-loss") for event in record.history)
-    if record.failure is None or not crashed or not record.statistics.disk_operations:
+    if record.failure is None or not has_crashed_disk(record):
         return None
     observer = CrashObserver()
     with ignoring_breakpoints():
@@ -53,8 +58,8 @@ def explain_crashes(record: Record, scenario: type[Scenario], stop: Callable[[],
             return CrashReport(
                 note=f"The files after the crash are not shown, because a second run of the schedule {describe_mismatch(again)}."
             )
-        due = time.monotonic() + LIMIT
-        found, note = _suggest(observer.crashes, CrashTrials(record, scenario, observer.crashes, lambda: stop() or time.monotonic() >= due))
+        limit = TimeLimit.by_default(LIMIT, scenario)
+        found, note = _suggest(observer.crashes, CrashTrials(record, scenario, observer.crashes, lambda: stop() or limit.is_reached()))
     in_sqlite = {each.call.source or each.node for crash in observer.crashes for each in crash.operations if each.by_sqlite}
     found = {replace(each, fix=_SQLITE_FIX) if (each.source or node) in in_sqlite else each: node for each, node in found.items()}
     blamed = {suggestion.host for suggestion in found}

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import shlex
-import time
 from collections.abc import Callable
 from functools import partial
 from itertools import chain
@@ -35,6 +34,7 @@ from ...sim.base.user_errors import describe_user_error
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ..campaign.abandon import SPARE, RunAbandoned, abandon_after, spare_runs
+from ..support.time_limits import TimeLimit
 from .annotate import annotate_run
 from .crashes import explain_crashes
 from .ext4_check import Ext4Check, check_on_ext4, ext4_lines
@@ -53,13 +53,13 @@ _T = TypeVar("_T")
 _Stop = Callable[[], bool]
 
 EXT4_LIMIT = 30.0
-"""Seconds of real time that checking one failure under ext4 may take."""
+"""Seconds that checking one failure under ext4 may take."""
 
 _WAIT_SHARE, _LEAST = 1 / 3, 5.0
-"""The share of that time for runs with a longer `calm`, which often use all of it, and the least seconds for explaining."""
+"""The share of that time for runs with a longer `calm`, which often use all of it, and the least seconds for the story and for the rest."""
 
 _BRIEF_STORY = 15.0
-"""Seconds of real time for the story when shrinking is off.  The value is a judgement."""
+"""Seconds for the story when shrinking is off.  The value is a judgement."""
 
 _HEIGHT = 24
 """The lines of a short report besides its schedule and "Where to look"."""
@@ -209,32 +209,40 @@ class FailureReport(msgspec.Struct, frozen=True):
 
 
 def explain_failure(
-    record: Record, scenario: type[Scenario], stop: _Stop = lambda: False, *, trial_seconds: float = EXT4_LIMIT, seconds: float = inf
+    record: Record,
+    scenario: type[Scenario],
+    stop: _Stop = lambda: False,
+    *,
+    trial_seconds: float = EXT4_LIMIT,
+    seconds: float = inf,
+    is_given: bool = False,
 ) -> FailureReport:
     """Run a failing schedule again for each explanation that applies to it.  A run that did not fail gets none.
 
     `scenario` is the class without the mutant.  Once `stop` returns True or `seconds` have passed, runs start only for the story's events.
-    A run in progress is abandoned `SPARE` seconds later.  0 seconds stand for `_BRIEF_STORY`, and `_LEAST` more after the story.
+    A run in progress is abandoned `SPARE` seconds later.  0 seconds stand for `_BRIEF_STORY`.  At least `_LEAST` remain after the story.
+    The seconds are wall time if the user has given them, and otherwise those of a default limit.
     `trial_seconds` limits each search over disk states.  An explanation that is cut short or raises an exception becomes a warning, so
     that the failure is still reported.
     """
     if record.failure is None:
         return FailureReport(record)
     warnings, unfinished = [], []
-    due = time.monotonic() + max(seconds or _BRIEF_STORY, _LEAST)
+    first_seconds = max(seconds or _BRIEF_STORY, _LEAST)
+    limit = TimeLimit(first_seconds) if is_given else TimeLimit.by_default(first_seconds, scenario)
 
     def is_over() -> bool:
-        return stop() or time.monotonic() >= due
+        return stop() or limit.is_reached()
 
     def limit_trials(share: float = 1.0) -> _Stop:
-        end = time.monotonic() + share * min(trial_seconds, due - time.monotonic())
-        return lambda: stop() or time.monotonic() >= end
+        part = limit.start_another(share * min(trial_seconds, limit.left))
+        return lambda: stop() or part.is_reached()
 
     def attempt(what: str, explain: Callable[[], _T], *, always: bool = False) -> _T | None:
         result = None
         try:
             if always or not is_over():
-                with abandon_after(due + SPARE - time.monotonic()):
+                with abandon_after(limit, SPARE):
                     result = explain()
         except RunAbandoned:
             always = False
@@ -251,10 +259,11 @@ def explain_failure(
         story = attempt("story", lambda: build_story(shown, scenario, is_over), always=True)
         if "story" in unfinished and shown.trace:  # its events need no run
             story = attempt("story", lambda: build_story(shown, scenario, is_over), always=True)
-    if not seconds:
-        due = time.monotonic() + _LEAST
+    cap_note = limit.describe_cap()
+    limit = limit.start_another(max(limit.left, _LEAST) if seconds else _LEAST)
     asks = choose_questions(shown, scenario, story)
-    # The searches come last, because they may use all the time that is left.
+    # The cause and its fix come first.  The other searches come last, because they may use all the time that is left.
+    crashes = attempt("files after the crash", lambda: explain_crashes(record, scenario, limit_trials()))
     races = attempt("interleaving", lambda: explain_races(record, scenario, is_over))
     graph = attempt("check on the history graph", lambda: confirm_on_graph(record, scenario))
     shared = attempt("check for shared state", lambda: explain_shared_state(record, scenario, is_over))
@@ -262,7 +271,6 @@ def explain_failure(
     calm = (
         None if held else attempt("runs with a longer recovery", lambda: find_sufficient_calm(record, scenario, limit_trials(_WAIT_SHARE)))
     )
-    crashes = attempt("files after the crash", lambda: explain_crashes(record, scenario, limit_trials()))
     ext4 = attempt("check under ext4", lambda: check_on_ext4(record, scenario, limit_trials()))
     statements = None
     if annotated is not None or shown.trace is not None:  # otherwise the trace is missing although no run has differed
@@ -271,6 +279,8 @@ def explain_failure(
         unfinished.append("statements")
     if unfinished:
         cause = "was interrupted" if stop() else "reached the time limit"
+        if not stop() and (cap_note := limit.describe_cap() or cap_note):
+            cause += f" ({cap_note})"
         warnings += wrap_line(f"Explaining {cause}, and left out (`killpoint replay` adds them): {', '.join(dict.fromkeys(unfinished))}.")
     failed_start = is_failed_start(record, scenario)
     return FailureReport(shown, statements, races, graph, crashes, ext4, shared, tuple(warnings), story, held, calm, failed_start, asks)

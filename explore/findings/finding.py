@@ -12,14 +12,14 @@ may have taken hours to find, and Ctrl-C or a CI timeout can end the process at 
 
 A failure that cannot be saved is still shrunk and explained, because the report is then its only trace.
 
-The limits here are in real time, because they bound the user's wait, and one run can take a millisecond or many seconds.  So a slower
-machine may end with a larger schedule.  Whichever schedule is saved still replays exactly.
+The limits here are times, because they bound the user's wait, and one run can take a millisecond or many seconds.  So a slower machine may
+end with a larger schedule, but a busy one does not (`support/time_limits.py`).  Whichever schedule is saved still replays exactly.
 """
 
 from __future__ import annotations
 
+import os
 import shlex
-import time
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from pathlib import Path
@@ -39,6 +39,7 @@ from ..campaign.check_timeout import seconds_in
 from ..determinism.compare import find_divergence
 from ..determinism.confirm import Confirmation, confirm_meanwhile, needs_this_process
 from ..determinism.report import summarize_divergence
+from ..explain import crashes, trials
 from ..explain.failed_start import list_crash_cause
 from ..explain.failure import EXT4_LIMIT, FailureReport, command_lines, explain_failure
 from ..shrink.ordering import size
@@ -47,12 +48,14 @@ from ..shrink.slippage import describe_slippage
 from ..storage.schedule_files import ORIGINALS, SAVE_ERRORS, UNSHRUNK, SaveAttempt, file_name, save, write_failure
 from ..storage.secret_check import list_secret_warnings
 from ..support.hash_seeds import HASH_SEED
+from ..support.time_limits import TimeLimit
 from .other_seeds import SeededReplays
 
 __all__ = ["Finding", "add_first_difference", "explain_in_time", "format_saved_notice", "read_shrink_limit", "shrink_and_save"]
+__all__ += ["start_shrink_limit"]
 
 LIMIT = 60.0
-"""The default time limit for shrinking and explaining one failure, in seconds of real time.
+"""The default time limit for shrinking and explaining one failure, in seconds.
 
 The value is a judgement of how long a user will wait for a failed test.  Reaching it loses nothing: the file records where shrinking
 stopped, and `killpoint shrink` continues there.
@@ -65,13 +68,13 @@ _EXPLAINING_RUNS = 20
 """The plain runs that take as long as the traced runs for the places and the story."""
 
 _CONFIRMING = 20.0
-"""The least seconds of real time for the fresh process, which has to import the program again.  The value is a judgement."""
+"""The least seconds for the fresh process, which has to import the program again.  The value is a judgement."""
 
 _DIAGNOSING = 60.0
-"""The most seconds of real time for a replay that differs: once to find a hash seed, and once to find the cause.  It is a judgement."""
+"""The most seconds for a replay that differs: once to find a hash seed, and once to find the cause.  It is a judgement."""
 
 BRIEF_TRIALS = 2.0
-"""Seconds of real time for each search over disk states when shrinking is off.
+"""Seconds for each search over disk states when shrinking is off.
 
 An unshrunk schedule makes each trial slow, and a user who turns shrinking off wants no wait.  The value is a judgement.
 """
@@ -90,7 +93,8 @@ class Finding(msgspec.Struct, frozen=True):
     """A shrunk, saved and explained failure.  `seconds` is the real time spent on shrinking.
 
     `original` is the file of the failure as it was found, or None if shrinking changed nothing.  `is_off` means that the
-    time limit for shrinking was 0.  If `path` could not be written, `unsaved` is the line that says why.
+    time limit for shrinking was 0.  If `path` could not be written, `unsaved` is the line that says why.  `cap_note` is the
+    result of `TimeLimit.describe_cap` at the end of shrinking.
     """
 
     shrunk: Shrunk
@@ -101,6 +105,7 @@ class Finding(msgspec.Struct, frozen=True):
     original: Path | None = None
     is_off: bool = False
     unsaved: str = ""
+    cap_note: str = ""
 
     @property
     def record(self) -> Record:
@@ -125,21 +130,21 @@ class Finding(msgspec.Struct, frozen=True):
         """Return the report under a heading with the result of shrinking, without the commands that replay it."""
         record, shrunk = self.record, self.shrunk
         conditions = f"; {conditions_text(record, seed=False)}" if shrunk.before else unusual_conditions_text(record)
-        effort = f"{format_count(shrunk.runs, 'run')}, {self.seconds:.1f} s{_describe_early_end(shrunk)}"
+        effort = f"{format_count(shrunk.runs, 'run')}, {self.seconds:.1f} s{_describe_early_end(shrunk, self.cap_note)}"
         result = f"{_describe_reduction(shrunk)} ({effort})"
         if self.is_off:
             result = f"Not shrunk: {format_count(shrunk.actions, 'action')} (shrinking is off; set KILLPOINT_SHRINKING above 0)"
         return self.report.lines(f"{result}, {self.confirmation.words}{conditions}", evidence=evidence, verbose=verbose)
 
 
-def _describe_early_end(shrunk: Shrunk) -> str:
+def _describe_early_end(shrunk: Shrunk, cap_note: str) -> str:
     """Return a clause with the reason why shrinking did not finish, or an empty string."""
     if shrunk.cut_short:
         return "; ended early because the runs hang or flood the network"
     if shrunk.stopped:
         return "; interrupted, continue with `killpoint shrink`"
     if shrunk.late:
-        return "; reached the time limit, continue with `killpoint shrink`"
+        return f"; {cap_note or 'reached the time limit'}, continue with `killpoint shrink`"
     if shrunk.spent:
         return "; reached the run limit, continue with `killpoint shrink`"
     return ""
@@ -175,11 +180,11 @@ class _UnshrunkFile:
         with suppress(*SAVE_ERRORS):  # any old file is intact, and the final save reports the error
             write_failure(self.path, self._saved, self._scenario)
             self.exists = True
-        self._next_save_at = time.monotonic() + SAVE_EVERY
+        self._pause = TimeLimit(SAVE_EVERY)
 
     def improve(self) -> None:
         """Save the best schedule so far if it is smaller and `SAVE_EVERY` seconds have passed."""
-        if time.monotonic() < self._next_save_at:
+        if not self._pause.is_reached():
             return
         # Some passes hold a larger schedule for a while.
         if size(self._shrinker.best.schedule, self._scenario) < size(self._saved.schedule, self._scenario):
@@ -189,34 +194,40 @@ class _UnshrunkFile:
 class _ShrinkingClock:
     """Ends shrinking in time for the explanation, and for the full run that a result of glances needs."""
 
-    def __init__(self, shrinker: Shrinker, limit: float) -> None:
+    def __init__(self, shrinker: Shrinker, limit: TimeLimit) -> None:
         self._shrinker = shrinker
         self._first = shrinker.best
-        self.seconds = limit * (1 - _EXPLAINING_SHARE)
-        self._asked_at = time.monotonic()
-        self._due = self._asked_at + self.seconds
-        self._longest_run = 0.0
-        self._limit, self._end = limit, self._asked_at + limit
+        self._limit = limit
+        self._due = self.seconds = limit.seconds * (1 - _EXPLAINING_SHARE)
+        self._asked_at = self._longest_run = 0.0
+        self._needs_trials = crashes.has_crashed_disk(shrinker.best)
 
     @property
     def reserved(self) -> float:
-        """The seconds that the explanation gets, even if shrinking overruns.  Slow runs need more than the usual share."""
-        return min(max(_EXPLAINING_RUNS * self._longest_run, self._limit * _EXPLAINING_SHARE), self._limit / 2)
+        """The seconds that the explanation gets, even if shrinking overruns.
+
+        Slow runs need more than the usual share.  The trials that find a cause on the disk get their time on top, because the report needs
+        them more than the shrinker's last passes.
+        """
+        seconds = max(_EXPLAINING_RUNS * self._longest_run, self._limit.seconds * _EXPLAINING_SHARE)
+        if self._needs_trials:
+            seconds += min(trials.RUNS * self._longest_run, crashes.LIMIT)
+        return min(seconds, self._limit.seconds / 2)
 
     def is_late(self) -> bool:
         """Return True if no further candidate may start.  The time between two calls counts as one run."""
-        now = time.monotonic()
+        now = self._limit.spent
         self._longest_run = max(self._longest_run, now - self._asked_at)
         self._asked_at = now
         if self._shrinker.is_unconfirmed and now + self._estimate_full_run() >= self._due:
             self._due = now
-        if now + self.reserved >= self._end:
+        if now + self.reserved >= self._limit.seconds:
             self._due = min(self._due, now)
         return now >= self._due
 
     def is_short_of_time(self) -> bool:
         """Return True once a third of the time has passed."""
-        return self._due - time.monotonic() < self.seconds * 2 / 3
+        return self._due - self._limit.spent < self.seconds * 2 / 3
 
     def _estimate_full_run(self) -> float:
         """Return the seconds to keep for one more glance and a full run, with a margin."""
@@ -234,6 +245,16 @@ def read_shrink_limit() -> float:
     return seconds_in("KILLPOINT_SHRINKING", LIMIT, "shrinking may take")
 
 
+def start_shrink_limit(scenario: type[Scenario]) -> TimeLimit:
+    """Start the limit of `read_shrink_limit`.  It counts wall time if the user has given more than 0 seconds."""
+    seconds = read_shrink_limit()
+    return TimeLimit(seconds) if _is_limit_given() else TimeLimit.by_default(seconds, scenario)
+
+
+def _is_limit_given() -> bool:
+    return bool(os.environ.get("KILLPOINT_SHRINKING")) and read_shrink_limit() > 0
+
+
 def explain_in_time(
     record: Record, scenario: type[Scenario], stop: Callable[[], bool] = lambda: False, spent: float = 0.0
 ) -> FailureReport:
@@ -244,7 +265,8 @@ def explain_in_time(
     """
     limit = read_shrink_limit()
     seconds = max(limit - spent, limit * _EXPLAINING_SHARE)  # explaining keeps its share even if shrinking has overrun
-    return explain_failure(record, scenario, stop, trial_seconds=EXT4_LIMIT if limit else BRIEF_TRIALS, seconds=seconds)
+    trial_seconds = EXT4_LIMIT if limit else BRIEF_TRIALS
+    return explain_failure(record, scenario, stop, trial_seconds=trial_seconds, seconds=seconds, is_given=_is_limit_given())
 
 
 def format_saved_notice(path: Path | None, record: Record | None = None) -> str:
@@ -288,18 +310,17 @@ def shrink_and_save(
         with suppress(*SAVE_ERRORS):  # the final save reports the error
             backup = save(unshrunk, scenario, folder / ORIGINALS, name)
     saved(draft.path if draft.exists else None)
-    started = time.monotonic()
-    limit = read_shrink_limit()  # after the save, so that a mistyped variable cannot lose the failure
+    limit = start_shrink_limit(scenario)  # after the save, so that a mistyped variable cannot lose the failure
     clock = _ShrinkingClock(shrinker, limit)
     shrinker.late = clock.is_late
     shrinker.is_short_of_time = clock.is_short_of_time
     shrinker.better = draft.improve
-    if limit:
+    if limit.seconds:
         begin("shrinking")
-    with abandon_after(clock.seconds + SPARE):
+    with abandon_after(limit.start_another(clock.seconds), SPARE):
         shrunk = shrinker.shrink()
     begin("saving the failure")
-    seconds = time.monotonic() - started
+    seconds, spent, cap_note = limit.wall_seconds, limit.spent, limit.describe_cap()
     if backup is not None and shrunk.schedule == unshrunk.schedule:  # the final file would be a duplicate, and the draft still exists
         with suppress(OSError):
             backup.unlink()
@@ -312,28 +333,26 @@ def shrink_and_save(
         draft.path.unlink(missing_ok=True)
     original = original or backup
     stop = shrinker.interrupted
-    due = max(started + limit, time.monotonic() + _CONFIRMING)
-    with confirm_meanwhile(path, shrunk.record, lambda: bool(attempt.problem) or stop(), due) as wait_for_confirmation:
+    confirming = limit.start_another(max(limit.left, _CONFIRMING))
+    with confirm_meanwhile(path, shrunk.record, lambda: bool(attempt.problem) or stop(), confirming) as wait_for_confirmation:
         begin("explaining the failure")
-        report = explain_in_time(shrunk.record, scenario, stop, min(seconds, limit - clock.reserved))
-        with (
-            suppress(RunAbandoned),
-            abandon_after(started + limit + SPARE - time.monotonic()),
-        ):  # a stop may cost this warning, but not the report
+        report = explain_in_time(shrunk.record, scenario, stop, min(spent, limit.seconds - clock.reserved))
+        with suppress(RunAbandoned), abandon_after(limit, SPARE):  # a stop may cost this warning, but not the report
             if original is not None and not stop():
                 doubt = describe_slippage(unshrunk, shrunk.record, shrunk.deleted_to, scenario)
                 if doubt:
                     warning = _describe_other_bug(unshrunk, original, doubt)
                     report = msgspec.structs.replace(report, warnings=(*report.warnings, *warning))
         begin("confirming the failure in a fresh process")
-        finding = Finding(shrunk, path, seconds, wait_for_confirmation(), report, original, is_off=not limit, unsaved=attempt.problem)
+        confirmation = wait_for_confirmation()
+    finding = Finding(shrunk, path, seconds, confirmation, report, original, not limit.seconds, attempt.problem, cap_note)
     if finding.confirmation.differs and OWN_SEED is None:
         begin("looking for a hash seed that repeats the failure")
         with suppress(*SAVE_ERRORS):  # the first file is intact
-            finding = _fix_hash_seed(finding, scenario, name, notes, _limit_diagnosis(stop))
+            finding = _fix_hash_seed(finding, scenario, name, notes, _limit_diagnosis(stop, scenario))
     if finding.confirmation.differs:
         begin("looking for the first difference between replays")
-        report = add_first_difference(finding.report, finding.record.schedule.scenario, finding.path, stop)
+        report = add_first_difference(finding.report, scenario, finding.record.schedule.scenario, finding.path, stop)
         finding = msgspec.structs.replace(finding, explanation=report)
     if not finding.unsaved and (warnings := list_secret_warnings(shrunk.schedule, unshrunk.schedule)):
         report = msgspec.structs.replace(finding.report, warnings=(*finding.report.warnings, *warnings))
@@ -341,14 +360,16 @@ def shrink_and_save(
     return finding
 
 
-def _limit_diagnosis(stop: Callable[[], bool]) -> Callable[[], bool]:
-    due = time.monotonic() + _DIAGNOSING
-    return lambda: stop() or time.monotonic() >= due
+def _limit_diagnosis(stop: Callable[[], bool], scenario: type[Scenario]) -> Callable[[], bool]:
+    limit = TimeLimit.by_default(_DIAGNOSING, scenario)
+    return lambda: stop() or limit.is_reached()
 
 
-def add_first_difference(report: FailureReport, reference: str, path: Path, stop: Callable[[], bool]) -> FailureReport:
+def add_first_difference(
+    report: FailureReport, scenario: type[Scenario], reference: str, path: Path, stop: Callable[[], bool]
+) -> FailureReport:
     """Compare replays of a file in fresh processes, and return the report with their first difference and its remedy."""
-    lines = summarize_divergence(find_divergence(reference, path, _limit_diagnosis(stop)))
+    lines = summarize_divergence(find_divergence(reference, path, _limit_diagnosis(stop, scenario)))
     return msgspec.structs.replace(report, warnings=(*report.warnings, *lines))
 
 

@@ -24,7 +24,7 @@ from ...sim.record import Record, Severity
 from ...sim.scenario import Scenario, ScenarioError
 from ...sim.session import run
 from ..campaign.batch import Batch, Campaign
-from ..campaign.check_timeout import CheckTimer, check_time_limit, monitor_checks
+from ..campaign.check_timeout import make_check_timer, monitor_checks
 from ..campaign.coverage import make_empty_tally
 from ..campaign.loop import search
 from ..campaign.sampling_timer import sample_main_thread
@@ -137,7 +137,7 @@ class Job:
                 parent.send(Batch(0, sources=sources, code=code))
             parent.send(each)
 
-        timer = CheckTimer(lambda _line: None, limit=check_time_limit(campaign.judging))
+        timer = make_check_timer(lambda _line: None, campaign.judging)
         try:
             with monitor_checks(timer), sample_main_thread(timer.enforce_limit, lambda *_: None):
                 for each in self._replay(scenario):

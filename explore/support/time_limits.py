@@ -11,8 +11,10 @@ Read a limit only between events, because a host sees simulated clocks.
 from __future__ import annotations
 
 import os
+import threading
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
 from pathlib import Path
 from typing import NamedTuple, Self
 
@@ -20,10 +22,13 @@ from ...sim.processes import find_process_hosts
 from ...sim.scenario import Scenario
 from .workers import running_workers
 
-__all__ = ["CAP", "TimeLimit"]
+__all__ = ["CAP", "TimeLimit", "call_when_reached", "count_as_worker"]
 
 CAP = 5
 """The most wall time of a default limit, as a multiple of its seconds.  A process with a quarter of a core still gets its whole limit."""
+
+_POLL = 0.05
+"""The least seconds between two looks of a watching thread, each of which interrupts the working one."""
 
 _TIME_FIELDS = slice(11, 13)
 """The positions of `utime` and `stime` in `/proc/PID/stat`, after the name."""
@@ -65,6 +70,11 @@ class TimeLimit:
         """The seconds until the limit.  They are negative after it."""
         return self.seconds - self.spent
 
+    @property
+    def rate(self) -> float:
+        """The part of the wall time that has counted so far."""
+        return self.spent / self.wall_seconds if self.counts_cpu else 1.0
+
     def is_reached(self) -> bool:
         """Return True once the seconds are spent.  This is cheap enough to call after every event."""
         now = time.monotonic()
@@ -83,6 +93,38 @@ class TimeLimit:
 
     def _measure_cpu(self) -> float:
         return _read_clocks().work - self._start.work
+
+
+@contextmanager
+def call_when_reached(limit: TimeLimit, action: Callable[[], None]) -> Iterator[None]:
+    """Let another thread call `action` again and again, from the end of a limit to the end of the block."""
+    if limit.seconds > threading.TIMEOUT_MAX:
+        yield
+        return
+    ended = threading.Event()
+
+    def watch() -> None:
+        while not ended.wait(max(limit.left, _POLL)):
+            if limit.left <= 0:
+                action()
+
+    thread = threading.Thread(target=watch, name="killpoint limit", daemon=True)
+    thread.start()
+    try:
+        yield
+    finally:
+        ended.set()
+        thread.join()
+
+
+@contextmanager
+def count_as_worker(pid: int) -> Iterator[None]:
+    """Count the CPU time of a child process that is not a `Worker` inside the block."""
+    running_workers[pid] = os.getpid()
+    try:
+        yield
+    finally:
+        del running_workers[pid]
 
 
 class _Reading(NamedTuple):

@@ -17,7 +17,7 @@ from contextlib import ExitStack, contextmanager
 from functools import partial
 from multiprocessing.connection import Connection
 
-from ..explore.campaign.check_timeout import CheckTimer, check_time_limit, monitor_checks
+from ..explore.campaign.check_timeout import make_check_timer, monitor_checks
 from ..explore.campaign.sampling_timer import sample_main_thread
 from ..explore.support.workers import Worker, WorkerDiedError, WorkerError, messages
 from ..properties._support.gc_control import gc_frozen
@@ -50,7 +50,7 @@ def execute(plan: Plan, runs: int, jobs: int, stop: Callable[[], bool]) -> Gener
 @contextmanager
 def _time_limit() -> Iterator[None]:
     """Leave a property undecided if it takes too long on one run, as `killpoint explore` does."""
-    patience = CheckTimer(lambda _line: None, limit=check_time_limit())
+    patience = make_check_timer(lambda _line: None)
     with monitor_checks(patience), sample_main_thread(patience.enforce_limit):
         yield
 

@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
-from ..explore.campaign.check_timeout import BRIEF, LONGEST, CheckTimer, check_time_limit, monitor_checks
+from ..explore.campaign.check_timeout import BRIEF, LONGEST, make_check_timer, monitor_checks
 from ..explore.campaign.profiler import Sampler, advise, strip_events
 from ..explore.campaign.sampling_timer import sample_main_thread
 from .arguments import UsageError
@@ -72,7 +72,7 @@ def watch_progress(judging: float = LONGEST) -> Iterator[Heartbeat]:
     """
     bind_stderr()
     try:
-        patience = CheckTimer(tell_progress, limit=check_time_limit(judging))
+        patience = make_check_timer(tell_progress, judging)
     except ValueError as error:
         raise UsageError(str(error)) from None
     heartbeat = Heartbeat(tell_progress, lambda: patience.tells)

@@ -63,7 +63,7 @@ def run(options: Namespace) -> int:
                 from ..explore.findings.finding import add_first_difference  # noqa: PLC0415  # few replays need it
 
                 reference = reference_from(replayed.schedule.scenario, options.file)
-                report = replayed._report = add_first_difference(report, reference, options.file, interrupt)
+                report = replayed._report = add_first_difference(report, replayed.scenario, reference, options.file, interrupt)
     saved = options.save if asks_for_variant(options) else options.file  # the file has another mutant
     if options.html is not None:
         page = Timeline(replayed.record, None if until is None else end_of(until), lambda: replayed._report, saved)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import time
 from argparse import Namespace
 from collections.abc import Callable
 
@@ -11,7 +10,7 @@ from rich.progress import Progress
 
 from ..explore import shrink
 from ..explore.campaign.abandon import abandon_runs
-from ..explore.findings.finding import read_shrink_limit, shrink_and_save
+from ..explore.findings.finding import read_shrink_limit, shrink_and_save, start_shrink_limit
 from ..explore.shrink.shrinker import Shrinker
 from ..explore.storage.schedule_files import UNSHRUNK, next_step
 from ..report.formatting import format_count
@@ -84,10 +83,10 @@ def shrinker_with_progress(
     """
     seconds = check_shrink_limit()
     task = progress.add_task("seconds of shrinking", total=seconds, told="", visible=seconds > 0)
-    started = time.monotonic()
+    limit = start_shrink_limit(scenario)
 
     def each() -> None:
-        passed = min(time.monotonic() - started, seconds)
+        passed = min(limit.spent, seconds)
         told = f"{format_count(shrinker.runs, 'run')}, {left(shrinker.best.schedule)}"
         progress.update(task, completed=passed, told=told)
         pulse.tell("shrinking", round(passed), round(seconds), told, unit=" s")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import sys
 import time
+from contextlib import suppress
 from math import inf
 from types import SimpleNamespace
 from typing import ClassVar
@@ -12,6 +13,7 @@ from typing import ClassVar
 import pytest
 
 from killpoint import Scenario, faults, operation, unique
+from killpoint.explore.campaign.check_timeout import make_check_timer
 from killpoint.explore.campaign.loop import search
 from killpoint.explore.campaign.search_state import SearchState
 from killpoint.explore.campaign.suspicions import Suspicions
@@ -21,6 +23,7 @@ from killpoint.explore.support.shortening import Shortener
 from killpoint.explore.support.time_limits import TimeLimit
 from killpoint.explore.support.workers import Worker
 from killpoint.properties import NoDuplicates
+from killpoint.properties._support.interruption import Interrupted
 from killpoint.report.campaigns.stats import Tally
 from killpoint.sim.session import run
 
@@ -80,6 +83,20 @@ def test_a_given_limit_counts_wall_time(clocks):
     clocks.wall = 20
     assert limit.is_reached()
     assert not limit.describe_cap()
+
+
+@pytest.mark.parametrize(("given", "wall"), [("", 40), ("10", 10)])
+def test_only_a_given_limit_of_a_check_counts_the_wait_for_a_core(clocks, monkeypatch, given, wall):
+    monkeypatch.setenv("KILLPOINT_JUDGING", given)
+    timer = make_check_timer(lambda _line: None, 10)
+    timer._clock = lambda: clocks.wall
+    timer.on_check_started(str)
+    with suppress(Interrupted):
+        for _ in range(100):
+            clocks.wall += 1
+            clocks.cpu += 0.25
+            timer.on_check_running()
+    assert clocks.wall == wall
 
 
 def test_process_hosts_count_wall_time(clocks, monkeypatch):

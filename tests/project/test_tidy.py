@@ -364,6 +364,7 @@ ALLOWED = {
     ("sim/engines/slice_clock.py", "threading"): "asks which thread is calling",
     ("sim/engines/slice_clock.py", "time"): "the watchdog's clock, whose verdict says that it depends on the machine",
     ("sim/threaded/spinning.py", "time"): "gives a run up as unknown, and says that this depends on the machine",
+    ("explore/support/time_limits.py", "threading"): "ends a run at a limit, and that run has no result",
     ("explore/support/time_limits.py", "time"): "decides how much is searched, shrunk and explained, and never a verdict",
     ("sim/engines/driving.py", "threading"): "asks which thread is calling",
     **{
@@ -428,11 +429,7 @@ ALLOWED = {
     ): "a check that times out is unknown, and its verdict says that this depends on the machine",
     ("explore/campaign/executors.py", "threading"): "keeps the child processes of each thread of a dask worker",
     ("properties/readers/field_roles.py", "datetime"): "reads the times that a file has",
-    ("explore/determinism/confirm.py", "time"): "gives up on a fresh process that does not answer, and the report says so",
     ("sim/apps/probe.py", "threading"): "recognizes a thread that an import has created",
-    ("explore/explain/failure.py", "time"): "limits the explanations, and the report names those that were cut short",
-    ("explore/findings/finding.py", "time"): "reports the duration of shrinking, which is not part of any result",
-    ("explore/explain/crashes.py", "time"): "limits the search for a missing step, and the report says when it did",
     ("explore/explain/observer.py", "threading"): "identifies the thread that drives the world, to read its stack",
 }
 REPEATABLE = ("sim", "properties", "model", "explore")

@@ -13,7 +13,7 @@ from hypothesis import Phase
 from hypothesis import settings as Settings  # noqa: N812  # the attribute below has the lowercase name
 
 from ...explore.campaign.abandon import RunAbandoned, enforce_ctrl_c
-from ...explore.campaign.check_timeout import CheckTimer, check_time_limit, monitor_checks
+from ...explore.campaign.check_timeout import make_check_timer, monitor_checks
 from ...explore.campaign.failed_call import save_failed_call
 from ...explore.determinism.compare import check_determinism
 from ...explore.determinism.report import divergence_lines
@@ -82,7 +82,7 @@ def run_machine(source: MachineSource, assigned: Settings) -> None:
             options.extend_timeout()
         warn_about_guards(kind.scenario)
         prepare_folder(options.folder, kind.scenario)
-        with enforce_ctrl_c(), monitor_checks(CheckTimer(_throttle(options.tell), limit=check_time_limit())):
+        with enforce_ctrl_c(), monitor_checks(make_check_timer(_throttle(options.tell))):
             failed = _run_test(kind, config)
             if isinstance(failed, PropertyFailedError):
                 failed = complete_report(failed, config)

@@ -1,6 +1,5 @@
 """Shrinking makes few runs, each only as long as the failure needs, and keeps to its time limit."""
 
-import time
 from contextlib import nullcontext
 from typing import ClassVar
 
@@ -12,6 +11,7 @@ from killpoint.explore.determinism.confirm import INTERRUPTED, confirm_meanwhile
 from killpoint.explore.explain import failure
 from killpoint.explore.findings import finding
 from killpoint.explore.shrink import Shrinker, runner, shrink
+from killpoint.explore.support.time_limits import TimeLimit
 from killpoint.properties import Durable
 from killpoint.sim.recovery.caller import Caller
 from killpoint.sim.recovery.hangs import HangCheck
@@ -128,5 +128,5 @@ def test_the_time_limit_ends_the_runs_in_progress(tmp_path, monkeypatch):
 
 @pytest.mark.medium
 def test_the_time_limit_ends_the_wait_for_a_fresh_process(tmp_path):
-    with confirm_meanwhile(tmp_path / "it.json", fail(ADDS[0], kill(0.25)), due=time.monotonic()) as wait:
+    with confirm_meanwhile(tmp_path / "it.json", fail(ADDS[0], kill(0.25)), limit=TimeLimit(0)) as wait:
         assert wait().words.endswith("within the time limit")
