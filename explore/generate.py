@@ -26,7 +26,7 @@ opening's numbers.  A search with a time limit may stop a live nemesis early (`s
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from functools import cache
+from functools import cache, partial
 from itertools import islice
 from random import Random
 from typing import NamedTuple
@@ -59,6 +59,7 @@ from .nemeses.single_faults.nemesis import extend_list, single_faults
 from .nemeses.starts import limit_starts
 from .nemeses.window import await_return, fit_to_duration, fit_to_programs
 from .support.errors import NemesisRefusedError
+from .support.shortening import draw_in_time
 from .switches.preemptions import SURVEY_RUNS, find_targets, plan_preemptions
 
 __all__ = [
@@ -194,9 +195,8 @@ def generate_named(
             # The opening is sorted by length, so one of its schedules cannot be drawn without the others.
             return _draw_opening(calibration, seed, mutant, budget)[number]
     without = without if may_direct else (*without, *_LIVE_NAMES)
-    return draw_schedule(
-        calibration, seed, number, mutant=mutant, budget=budget, where=where, nemesis=nemesis, arguments=arguments, without=without
-    )
+    draw = partial(draw_schedule, calibration, seed, number, mutant=mutant, budget=budget, where=where, nemesis=nemesis, without=without)
+    return draw_in_time(partial(draw, arguments=arguments))
 
 
 def draw_schedule(

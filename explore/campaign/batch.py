@@ -113,6 +113,12 @@ class Batch(msgspec.Struct):
     deferred: list[int] = []
     suspects: list[Suspect] = []
 
+    def list_unfinished(self) -> list[int]:
+        """Return the schedules whose check or run was stopped."""
+        end = self.first + len(self.tallies)
+        numbers = [end - 1] if self.stopped and self.tallies else []
+        return [*numbers, end] if self.is_abandoned else numbers
+
     def list_suspects(self) -> list[Suspect]:
         """Return the suspects and the failures, which a parent that ends at its first failure has yet to repeat."""
         problem = "a file cannot hold its values"

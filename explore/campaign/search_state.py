@@ -10,6 +10,8 @@ from collections.abc import Callable
 from typing import Generic, TypeVar
 
 from ...report.campaigns.stats import Tally
+from ...report.formatting import format_count
+from ...sim.base.doubts import Doubt, Severity
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 from .coverage import Novelty
@@ -37,6 +39,7 @@ class SearchState(Generic[_Task]):
     Attributes:
         novelty: The new situations of each run.
         deferred: The tasks that wait for their last turn, by the number of their first schedule.
+        unfinished: The schedules whose run or check the end of the search has stopped.
     """
 
     def __init__(
@@ -49,6 +52,7 @@ class SearchState(Generic[_Task]):
         self.tally = tally
         self.novelty = Novelty()
         self.deferred: dict[int, _Task] = {}
+        self.unfinished: set[int] = set()
 
     @property
     def suspicions(self) -> Suspicions:
@@ -58,6 +62,7 @@ class SearchState(Generic[_Task]):
 
     def count(self, number: int, record: Record) -> Tally:
         """Count a finished run, and return its own counts."""
+        self.unfinished.discard(number)
         alone = self.count_alone(number, record)
         self.merge(alone)
         return alone
@@ -82,6 +87,7 @@ class SearchState(Generic[_Task]):
     def settle(self, number: int) -> None:
         """Note that a worker has decided a schedule, which is then neither deferred nor suspected."""
         self.deferred.pop(number, None)
+        self.unfinished.discard(number)
         self.suspicions.clear(number)
 
     def list_deferred(self) -> list[int]:
@@ -95,5 +101,17 @@ class SearchState(Generic[_Task]):
         return run_deferred(self.list_deferred(), shortener.limit, run)
 
     def close(self, *, has_failed: bool = False, is_interrupted: bool = False) -> None:
-        """End the search, and give the tally a doubt for each property that is still suspected."""
+        """End the search, and give the tally a doubt for each property that is still suspected, and one for the other undecided runs."""
         self.tally.given_doubts += self.suspicions.close(has_failed=has_failed, is_interrupted=is_interrupted)
+        if not has_failed and not is_interrupted:
+            self.tally.given_doubts += self.doubt_unfinished()
+
+    def doubt_unfinished(self) -> list[Doubt]:
+        """Return the doubt about the schedules that were begun, and are neither decided nor suspected.  The list is empty without any."""
+        numbers = sorted({*self.unfinished, *self.deferred} - self.suspicions.open.keys())
+        if not numbers:
+            return []
+        others = f" and {format_count(len(numbers) - 1, 'other')}" if len(numbers) > 1 else ""
+        message = f"The time limit ended the search before it had decided schedule {numbers[0]} of seed {self._seed}{others}."
+        # This is only advice, because a correct system can have costly runs.
+        return [Doubt("unfinished-run", Severity.ADVICE, message, f"A search of {numbers[-1] + 1:,} examples with that seed decides all.")]

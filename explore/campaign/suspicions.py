@@ -41,7 +41,10 @@ QUIET = 3.0
 """The real seconds of a confirmation after which the user learns of it."""
 
 FIRST_TURN, LAST_TURN = 10.0, 120.0
-"""The seconds of a confirmation before its schedule is deferred, and of its second attempt in a search with a time limit."""
+"""The seconds of a confirmation before its schedule is deferred, and of all second attempts in a search with a time limit.
+
+The first keeps one stall from taking most of a search.  The second is twice the search's limit, because giving up makes it `unknown`.
+"""
 
 _MOST_DEFERRED = 3
 """The suspects that one process defers in a search with a count.  No time limit ends the waste there, if most schedules stall."""
@@ -113,7 +116,7 @@ class Suspicions:
         self._prefix = f"{sanitize_name(scenario.label())[:60] or 'schedule'}-{sha256(ascii(owner).encode()).hexdigest()[:6]}"
         self._tell = tell
         self._is_timed = limit.seconds < inf
-        self.shortener = Shortener(limit)
+        self.shortener = Shortener(limit, lambda: self._current is not None)
         self._command = command
         self._new_folders = [each for each in (self._folder, folder) if not os.path.lexists(each)]
         self._earlier = self._list_files()
@@ -122,6 +125,7 @@ class Suspicions:
         self._current: Suspect | None = None
         self._latest: Suspect | None = None
         self._seconds = inf
+        self._last_turns: TimeLimit | None = None
         self._turn: TimeLimit | None = None
         """The limit of the current confirmation."""
         self._was_told = False
@@ -174,8 +178,11 @@ class Suspicions:
             self._remove(number)
 
     def _choose_limit(self, *, is_last: bool) -> float:
+        if self._is_timed and is_last:
+            self._last_turns = self._last_turns or self.shortener.limit.start_another(LAST_TURN)
+            return self._last_turns.left
         if self._is_timed:
-            return LAST_TURN if is_last else FIRST_TURN
+            return FIRST_TURN
         return inf if is_last or self._deferrals >= _MOST_DEFERRED else FIRST_TURN
 
     def note(self, suspicion: Suspicion | None) -> None:

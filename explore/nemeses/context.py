@@ -171,9 +171,9 @@ class Context:
         self.refusals: dict[str, str] = {}
         """Why each user's nemesis that raised `NotApplicableError` does not apply."""
 
-    def _kp_start_cutoff(self) -> Cutoff | None:
+    def _kp_start_cutoff(self, *, is_long: bool = False) -> Cutoff | None:
         """Return the cutoff of a live run that begins now."""
-        return None if self.is_sample else start_cutoff()
+        return None if self.is_sample else start_cutoff(is_long=is_long)
 
     # -- for any nemesis --------------------------------------------------------------------------
 

@@ -225,6 +225,9 @@ def _collect_partial(pool: Pool, submitted: list[_Row], note: Callable[[Batch], 
         pool.abandon()
         wait(futures, _ABANDONING)
     ended = [(start, future.result()) for start, future in begun if future.done() and future.exception() is None]
+    for start, future in begun:
+        if not future.done():  # its worker does not answer, and is about to be killed
+            note(Batch(start, is_abandoned=True))
     for _start, batch in ended:
         note(batch)
         if batch.unfinished is not None and is_interrupted():

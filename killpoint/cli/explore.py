@@ -71,7 +71,16 @@ from .arguments import FAILED, INTERRUPTED, UsageError
 from .batches import run_last_turns, tallies_of
 from .console import ProgressLog, exit_code_for, print_json, progress_bar, result_console, show, tell, verdict_to_dict
 from .cores import count_usable_cores, is_worth_workers
-from .explore_results import campaign_of, complete_single_faults, describe_failed_call, pool_for, run_into_results, save_doubts, start_limit
+from .explore_results import (
+    campaign_of,
+    complete_single_faults,
+    describe_failed_call,
+    doubt_few_schedules,
+    pool_for,
+    run_into_results,
+    save_doubts,
+    start_limit,
+)
 from .interrupt import Interruptible, is_interrupted
 from .scenarios import load_valid_scenario
 from .shrink import check_shrink_limit, shrinker_with_progress
@@ -168,6 +177,8 @@ class _Campaign:
             self.tally.wall_seconds = self._limit.wall_seconds
             self._progress.stop_task(self._task)
         self.state.close(has_failed=record is not None, is_interrupted=interrupt())
+        if record is None and not interrupt() and self._limit.is_reached():
+            self.tally.given_doubts += doubt_few_schedules(self.tally.schedules, MINUTE)
         if record is None and self.state.deferred:  # a resumed search must not skip them
             self.next = min(self.next, *self.state.deferred)
         if interrupt.requested and self.tally.schedules == 1 and self.tally.status is Status.UNKNOWN:
@@ -212,6 +223,7 @@ class _Campaign:
 
     def _adopt_suspects(self, batch: Batch) -> None:
         self._suspicions.adopt(batch.list_suspects())
+        self.state.unfinished.update(batch.list_unfinished())
 
     def _defer(self, number: int) -> None:
         self.state.deferred[number] = None
@@ -330,6 +342,7 @@ class _Campaign:
     def _count(self, number: int, record: Record) -> None:
         # A run whose check we cut short would make the whole search `unknown`.  Leave it for a resumed search, unless it is the only run.
         if check_watcher.stopped and self.tally.schedules and record.failure is None:
+            self.state.unfinished.add(number)
             return
         self.state.deferred.pop(number, None)
         self.state.count(number, record)

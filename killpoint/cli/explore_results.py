@@ -26,11 +26,12 @@ from ..explore.campaign.search_state import SearchState
 from ..explore.generate import generate, survey_single_faults
 from ..explore.storage.doubt_files import save_first_runs
 from ..explore.storage.unfinished_runs import UnfinishedRun, save_unfinished
+from ..explore.support.options import PROFILES
 from ..explore.support.time_limits import TimeLimit
 from ..properties.verdict import Status
 from ..report.campaigns.stats import Tally
 from ..report.formatting import clean, format_count, format_speed
-from ..sim.base.doubts import Doubt
+from ..sim.base.doubts import Doubt, Severity
 from ..sim.scenario import Scenario
 from .arguments import FAILED, INTERRUPTED, UsageError
 from .batches import BATCH_SIZE, batches, run_last_turns
@@ -40,7 +41,16 @@ from .cores import count_usable_cores
 from .heartbeat import judging_limit
 from .interrupt import Interruptible
 
-__all__ = ["campaign_of", "complete_single_faults", "describe_failed_call", "pool_for", "run_into_results", "save_doubts", "start_limit"]
+__all__ = [
+    "campaign_of",
+    "complete_single_faults",
+    "describe_failed_call",
+    "doubt_few_schedules",
+    "pool_for",
+    "run_into_results",
+    "save_doubts",
+    "start_limit",
+]
 
 _STORE_EVERY = 1.0
 """The real seconds between two updates of the suspects in a results file."""
@@ -59,6 +69,15 @@ def campaign_of(options: Namespace, seconds: float = inf) -> Campaign:
     """Return the options that worker processes need, if `seconds` remain of the search."""
     chosen = options.mutant, options.budget, options.faults, judging_limit(options), options.nemesis, options.persistence
     return Campaign(options.scenario, options.seed, *chosen, seconds=seconds, folder=str(options.out))
+
+
+def doubt_few_schedules(schedules: int, seconds: float) -> list[Doubt]:
+    """Return advice if a search has reached fewer schedules in its `seconds` than a test's minimum.  None at all is a graver doubt."""
+    usual = PROFILES["default"]
+    if not 0 < schedules < usual:
+        return []
+    message = f"Only {schedules:,} of the usual {usual:,} schedules ran within the time limit of {seconds:g} s."
+    return [Doubt("few-schedules", Severity.ADVICE, message, "Give --examples to run more, or --jobs to use more cores.")]
 
 
 def complete_single_faults(options: Namespace, scenario: type[Scenario], tally: Tally) -> None:
@@ -156,6 +175,7 @@ class _Collector:
 
     def _adopt_suspects(self, batch: Batch) -> None:
         self._state.suspicions.adopt(batch.suspects)
+        self._state.unfinished.update(batch.list_unfinished())
 
     def _run(self, campaign: Campaign, run_batches: Callable[[Pool], Iterator[tuple[int, Batch | BaseException]]]) -> None:
         began = time.monotonic()
@@ -198,7 +218,8 @@ def run_into_results(options: Namespace, scenario: type[Scenario], seconds: floa
             state = SearchState[None](scenario, Tally(), options.seed, campaign_of(options).open_suspicions(scenario, tell, limit))
             collector = _Collector(options, results, progress, state)
             collector.run_missing(interrupt, limit)
-            cap_note = limit.describe_cap() if limit.is_reached() else ""
+            is_late = limit.is_reached()
+            cap_note = limit.describe_cap() if is_late else ""
             if state.deferred and not interrupt():
                 collector.run_deferred(interrupt, limit.start_another(limit.seconds))
         state.close()
@@ -206,6 +227,8 @@ def run_into_results(options: Namespace, scenario: type[Scenario], seconds: floa
         report = results.report()
         report.tally.is_strict = options.strict
         report.tally.cap_note = cap_note
+        if is_late and not interrupt:
+            report.tally.given_doubts += [*state.doubt_unfinished(), *doubt_few_schedules(report.tally.schedules, seconds)]
         if not interrupt and len(report.seeds) == 1:  # each seed has its own list
             complete_single_faults(options, scenario, report.tally)
         save_doubts(options, scenario, report.tally, is_whole=not interrupt)

@@ -23,7 +23,7 @@ from ...sim.schedule import CHILD_POINT, READ_BACK, UNLIMITED, Action, Inject, T
 from ..formatting import clean, format_count
 from ..handled import describe_call_errors, label_call_error, label_error
 from .ledger import Ledger, collect_marks, find_excuses
-from .single_faults import SingleFaultCounts
+from .single_faults import SingleFaultCounts, name_first
 
 __all__ = ["FIRST_RUNS", "NO_PHASE", "Counts", "FirstRun"]
 
@@ -186,9 +186,9 @@ class Counts(msgspec.Struct):
         return "; ".join(filter(None, parts))
 
     def describe_untried(self) -> str:
-        """Return the single faults and the held steps that were not tried, or an empty string if none is known."""
-        steps = [clean(name, 120) for name in self.held_steps.listed if name not in self.held_steps.tried]
-        return "  ".join(filter(None, [self.single_faults.describe_rest(), f"steps not held: {'; '.join(steps)}" if steps else ""]))
+        """Return the first single faults and held steps that were not tried, or an empty string if none is known."""
+        steps = [name for name in self.held_steps.listed if name not in self.held_steps.tried]
+        return "  ".join(filter(None, [self.single_faults.describe_rest(), f"steps not held: {name_first(steps)}" if steps else ""]))
 
     def expect(
         self, *, faults: Iterable[str] = (), functions: Iterable[str] = (), hosts: Iterable[str] = (), aims: Iterable[str] = ()

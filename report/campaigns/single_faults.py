@@ -2,15 +2,29 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 import msgspec
 
 from ...sim.record import SingleFault
 from ..formatting import clean
 
-__all__ = ["SingleFaultCounts"]
+__all__ = ["SingleFaultCounts", "name_first"]
 
 _MOST_NAMED = 5
 """The most single faults that a summary names for one reason.  A kind that never applies falls short at every injection point."""
+
+
+_MOST_UNTRIED = 3
+"""The most untried faults or steps that a summary names.  A short search of a small system leaves hundreds."""
+
+
+def name_first(names: Sequence[str]) -> str:
+    """Return the first few names and the number of the others."""
+    named = [clean(name, 120) for name in names[:_MOST_UNTRIED]]
+    if len(names) > len(named):
+        named.append(f"and {len(names) - len(named):,} more")
+    return "; ".join(named)
 
 
 class SingleFaultCounts(msgspec.Struct, omit_defaults=True):
@@ -67,9 +81,9 @@ class SingleFaultCounts(msgspec.Struct, omit_defaults=True):
         return "; ".join(parts)
 
     def describe_rest(self) -> str:
-        """Return the single faults that were not tried, or an empty string if none is known."""
-        rest = [clean(name, 120) for name in self._list_rest()]
-        return f"not tried: {'; '.join(rest)}" if rest else ""
+        """Return the first single faults that were not tried, or an empty string if none is known."""
+        rest = self._list_rest()
+        return f"not tried: {name_first(rest)}" if rest else ""
 
     def _describe_shortfalls(self) -> list[str]:
         groups: dict[str, list[str]] = {}

@@ -74,7 +74,7 @@ def _describe_activity(tally: Tally) -> Text:
 
 
 def summary_table(tally: Tally, *, lists_untried: bool = True) -> RenderableType:
-    """Return the full summary with tables, for a terminal of at least 80 columns.  The untried single faults can fill several screens."""
+    """Return the full summary with tables, for a terminal of at least 80 columns."""
     parts: list[RenderableType] = [_headline(tally)]
     if tally.struck:
         parts += [Padding(_faults(tally), ABOVE), *_explain_columns([*tally.idle.values(), {"ineffective": len(tally.ineffective)}])]

@@ -29,7 +29,7 @@ CODES = (
     *("thread-died", "reconnect-storm", "suspected"),
     # The search
     *("fault-never-injected", "fault-ineffective", "fault-over-budget", "nemesis-unused", "rule-never-ran", "few-schedules"),
-    *("rule-not-repeated", "stale-schedule", "passes-unchanged", "crash-not-reached", "no-crashes", "main-unfinished"),
+    *("rule-not-repeated", "stale-schedule", "passes-unchanged", "crash-not-reached", "no-crashes", "main-unfinished", "unfinished-run"),
     # Hosts
     *("host-unreached", "host-exited", "server-unused", "shared-state", "write-tail", "restart-without-fault", "raised-after-fork"),
     # The limits of the simulation

@@ -13,6 +13,7 @@ from cli_runs import REGISTER, Killpoint
 from killpoint.cli import explore
 from killpoint.cli.arguments import parse
 from killpoint.cli.heartbeat import watch_progress
+from killpoint.explore.support.options import PROFILES
 from killpoint.sim import codec
 from killpoint.sim.faults import Partition
 from killpoint.sim.schedule import Call, Inject, Schedule
@@ -48,6 +49,15 @@ def test_the_default_campaign_is_timed_and_prints_a_resume_command(capsys, monke
     assert "verdict valid" in out
     (ran,) = re.findall(r"OneServer +(\d+) schedules?,", out)
     assert f"(to continue: --seed 2 --start {ran})\n" in out
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize("results", [(), pytest.param(("--results", "runs.db"), marks=pytest.mark.slow)])
+def test_few_schedules_are_advice_in_a_timed_campaign(capsys, monkeypatch, results):
+    monkeypatch.setattr(explore, "MINUTE", 3.0 if results else 0.0)  # a worker needs time to start
+    monkeypatch.setitem(PROFILES, "default", 10**6)
+    _, out = explored(capsys, ONE_SERVER, "--seed", "2", "--jobs", "1", "--strict", "--json", *results)
+    assert [doubt["severity"] for doubt in json.loads(out)["doubts"] if doubt["code"] == "few-schedules"] == ["advice"]
 
 
 @pytest.mark.slow

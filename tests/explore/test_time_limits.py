@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import os
 import sys
+import threading
 import time
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from math import inf
 from types import SimpleNamespace
 from typing import ClassVar
@@ -13,21 +14,26 @@ from typing import ClassVar
 import pytest
 
 from killpoint import Scenario, faults, operation, unique
+from killpoint.explore.campaign.batch import Batch
 from killpoint.explore.campaign.check_timeout import make_check_timer
 from killpoint.explore.campaign.loop import search
 from killpoint.explore.campaign.search_state import SearchState
-from killpoint.explore.campaign.suspicions import Suspicions
-from killpoint.explore.generate import calibrate, generate
+from killpoint.explore.campaign.suspicions import Suspect, Suspicions
+from killpoint.explore.generate import calibrate, generate, generate_named
 from killpoint.explore.support import shortening, time_limits
 from killpoint.explore.support.shortening import Shortener
-from killpoint.explore.support.time_limits import TimeLimit
+from killpoint.explore.support.time_limits import TimeLimit, call_when_reached
 from killpoint.explore.support.workers import Worker
 from killpoint.properties import NoDuplicates
 from killpoint.properties._support.interruption import Interrupted
+from killpoint.report.campaigns.single_faults import SingleFaultCounts
 from killpoint.report.campaigns.stats import Tally
+from killpoint.sim.record import HeldSteps
+from killpoint.sim.recovery import Suspicion, confirm_suspicions, report_suspicion
+from killpoint.sim.schedule import Schedule
 from killpoint.sim.session import run
 
-CLOCKS = SimpleNamespace(cpu=0.0, wall=0.0)
+CLOCKS = SimpleNamespace(cpu=0.0, wall=0.0, on_compute=lambda: None)
 
 
 @pytest.fixture
@@ -43,6 +49,7 @@ def clocks(monkeypatch):
 def compute(seconds=0.125):
     CLOCKS.cpu += seconds
     CLOCKS.wall += seconds
+    CLOCKS.on_compute()
 
 
 async def slow_server(host):
@@ -139,10 +146,15 @@ def test_the_cpu_time_of_a_real_worker_is_read():
         assert limit.spent >= 0.15
 
 
+def open_suspicions(folder, seconds):
+    return Suspicions(Slow, "file.py:Slow", folder, "seed 1", print, limit=TimeLimit.by_default(seconds, Slow))
+
+
 def search_once(tmp_path, seconds, nemesis, number=0):
     """Run one schedule of a search that has `seconds` left.  Return its record, the tally and the suspicions."""
     generate(Slow, 1, 0, nemesis="overlaps")  # the calibration must not use up the time
-    suspicions = Suspicions(Slow, "file.py:Slow", tmp_path, "seed 1", print, limit=TimeLimit.by_default(seconds, Slow))
+    suspicions = open_suspicions(tmp_path, seconds)
+    suspicions.shortener.stops[-1] = ()  # the first schedule of a search is exempt
     state = SearchState[None](Slow, Tally(), 1, suspicions)
     records = []
 
@@ -209,3 +221,96 @@ def test_no_measurement_is_shortened(monkeypatch):
     with shortener.draw(0):
         assert calibrate(Again).directed_work
     assert shortener.stops == {0: ()}
+
+
+class Paused(Slow):
+    faults = faults.pauses()
+
+
+@pytest.fixture
+def watcher(monkeypatch, clocks):
+    """Let the server, and not a thread, notice that a run has overrun."""
+
+    @contextmanager
+    def watch(limit, action):
+        due = clocks.cpu + limit.seconds
+        with monkeypatch.context() as patch:
+            patch.setattr(clocks, "on_compute", lambda: clocks.cpu >= due and action())
+            yield
+
+    monkeypatch.setattr(shortening, "call_when_reached", watch)
+
+
+@pytest.mark.medium
+@pytest.mark.usefixtures("watcher")
+@pytest.mark.parametrize("is_suspected", [False, True])
+def test_a_long_run_with_a_costly_queue_is_drawn_again_unless_it_is_suspected(is_suspected):
+    def draw(shortener):
+        with shortener.draw(0):
+            return generate_named(Paused, 1, 0, nemesis="long-runs")
+
+    _ = calibrate(Paused).usual_work
+    worker = Shortener(TimeLimit.by_default(60, Paused), lambda: is_suspected)
+    first = draw(worker)
+    assert (len(first.record.history.operations) > 1000) == is_suspected
+    assert run(first.schedule, Paused).digest == first.record.digest
+    assert worker.take_shortened()
+    parent = Shortener(TimeLimit.by_default(0, Paused))
+    parent.stops.update(worker.stops)
+    assert draw(parent).schedule == first.schedule
+
+
+@pytest.mark.real_time
+def test_a_thread_acts_only_after_the_limit():
+    called = threading.Event()
+    with call_when_reached(TimeLimit(60), called.set):
+        assert not called.wait(0.06)
+    with call_when_reached(TimeLimit(0), called.set):
+        assert called.wait(10)
+
+
+@pytest.mark.medium
+@pytest.mark.usefixtures("clocks")
+def test_the_first_schedule_is_whole_even_without_any_time(monkeypatch):
+    monkeypatch.setattr(shortening, "LEAST_SECONDS", 0.0)
+    with Shortener(TimeLimit.by_default(0, Slow)).draw(0):
+        first = generate(Slow, 1, 0)
+    assert first == generate(Slow, 1, 0)
+
+
+@pytest.mark.medium
+@pytest.mark.usefixtures("clocks")
+def test_a_suspect_takes_the_stops_of_its_runs_to_the_parent(tmp_path):
+    _, _, worker = search_once(tmp_path, 0, "long-runs")
+    worker.open[0] = Suspect(0, "NoHang", "a call timed out")
+    parent = open_suspicions(tmp_path, 60)
+    parent.adopt(worker.hand_over())
+    assert parent.shortener.stops[0] == worker.shortener.stops[0] != (inf,)
+
+
+def test_all_last_turns_share_one_limit(tmp_path, clocks):
+    suspicions, overdue = open_suspicions(tmp_path, 60), []
+    for number in range(2):
+        with suspicions.watch(number, is_last=True), confirm_suspicions():
+            report_suspicion(Suspicion("NoHang", "a call timed out", Schedule("Slow", 0)))
+            compute(70)
+            overdue.append(suspicions.is_overdue())
+    assert overdue == [False, True]
+
+
+@pytest.mark.parametrize(("ending", "has_doubt"), [({}, True), ({"has_failed": True}, False), ({"is_interrupted": True}, False)])
+def test_the_schedules_that_a_search_leaves_undecided_are_a_doubt(tmp_path, ending, has_doubt):
+    state = SearchState[None](Slow, Tally(), 1, open_suspicions(tmp_path, 60))
+    state.deferred[3] = None
+    state.unfinished.update(Batch(4, [Tally()], stopped=True).list_unfinished(), Batch(8, [Tally()], is_abandoned=True).list_unfinished())
+    assert state.unfinished == {4, 9}
+    state.settle(4)
+    state.close(**ending)
+    expected = [("unfinished-run", "advice", "The time limit ended the search before it had decided schedule 3 of seed 1 and 1 other.")]
+    assert [(doubt.code, doubt.severity, doubt.message) for doubt in state.tally.given_doubts] == (expected if has_doubt else [])
+
+
+def test_a_summary_names_a_few_untried_faults_and_steps_and_counts_the_rest():
+    names = tuple("abcdefgh")
+    tally = Tally(single_faults=SingleFaultCounts(["a"], names=list(names)), held_steps=HeldSteps(names[:3]))
+    assert tally.describe_untried() == "not tried: b; c; d; and 4 more  steps not held: a; b; c"

@@ -62,6 +62,8 @@ class LiveRun:
         self._most_work = most_work
         self._last_work = inf
         self._cutoff = cutoff
+        if cutoff is not None:
+            cutoff.world = self.world
         for action in planned:
             self._plan(action)
 

@@ -17,6 +17,7 @@ from ....sim.schedule import QUORUM_SAFE, UNLIMITED, Action, Inject, Noise
 from ....sim.session import Session, run, run_with
 from ...inspection.cost import is_expensive
 from ...support.catch_up import repeat_with_catch_up
+from ...support.shortening import Cutoff, abandon_overrun
 from ..base import built_in
 from ..context import MAX_ACTIONS, Context
 from ..director.allowed_faults import list_examples
@@ -81,21 +82,27 @@ def long_runs(ctx: Context) -> Sequence[Action] | None:
 
     gave_up: list[bool] = []
 
-    def play(session: Session, *, is_light: bool = False) -> None:
+    def play(session: Session, cutoff: Cutoff | None, *, is_light: bool) -> None:
         if not is_light:
             session.limit_checks(max(round(work), _CHECK_STEPS))
-        live = LiveRun(session, ctx.contract, MAX_ACTIONS, until, background, most_work=most_work, cutoff=ctx._kp_start_cutoff())
+        live = LiveRun(session, ctx.contract, MAX_ACTIONS, until, background, most_work=most_work, cutoff=cutoff)
         LongRun(ctx, live, Traffic(ctx, live, session.operations, is_light=is_light), work, until).play(plans)
         live.apply_remaining()
         session.end_faults_at(min(round(session.now + 0.001, 4), until))
         gave_up.append(session.has_undecided_check)
 
     examples = [*list_examples(ctx.kinds, ctx.cast), *(action.fault for action in background if isinstance(action, Inject))]
-    record = run_with(play, ctx.header, ctx.scenario, examples)
+
+    def run_in_time(*, is_light: bool) -> Record:
+        cutoff = ctx._kp_start_cutoff(is_long=True)
+        with abandon_overrun(cutoff):
+            return run_with(partial(play, cutoff=cutoff, is_light=is_light), ctx.header, ctx.scenario, examples)
+
+    record = run_in_time(is_light=False)
     if any(gave_up) and record.failure is not None:
         record = run(record.schedule, ctx.scenario)  # with the whole budget, a check may stop the run earlier
     elif any(gave_up) or _is_too_hard(record, scenario):
-        record = run_with(partial(play, is_light=True), ctx.header, ctx.scenario, examples)
+        record = run_in_time(is_light=True)
     ctx.is_long = True
     ctx.record = confirm_long_run(record, ctx.scenario)
     ctx.header = ctx.record.schedule.replace(actions=())
@@ -107,7 +114,7 @@ def play_long_run(ctx: Context, session: Session, operations: Mapping[str, Opera
     session.allow_catch_up()
     until = session.scenario._kp_duration() or inf
     most_work = _choose_limit(earlier=0)  # a rule does not know how long its search is
-    live = LiveRun(session, ctx.contract, MAX_ACTIONS, until, most_work=most_work, cutoff=ctx._kp_start_cutoff())
+    live = LiveRun(session, ctx.contract, MAX_ACTIONS, until, most_work=most_work, cutoff=ctx._kp_start_cutoff(is_long=True))
     if live.is_over:
         return
     long_run = LongRun(ctx, live, Traffic(ctx, live, operations), min(_choose_budget(ctx), most_work), until)
