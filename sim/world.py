@@ -753,7 +753,7 @@ class World:
             self.event_log.emit("resume", machine.name, cause, {})
             with self.drive:
                 # Each delivery can run the host, and a fault can then pause or kill it again.
-                while machine.held and not machine.paused:
+                while machine.held and not machine.paused and not self.drive.is_aborted:
                     self.network.arrive((machine.held.popleft(), machine), held=True)
             if machine.engine is not None:
                 # Wake-ups during the pause were dropped, and their deadlines may be in the past.

@@ -126,6 +126,11 @@ class Drive:
         return self._alarmed
 
     @property
+    def is_aborted(self) -> bool:
+        """True from `abort` until its error is raised."""
+        return self._aborted is not None
+
+    @property
     def is_entered(self) -> bool:
         """True inside a `with` block."""
         return self._depth > 0

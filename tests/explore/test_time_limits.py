@@ -253,6 +253,7 @@ def test_a_long_run_with_a_costly_queue_is_drawn_again_unless_it_is_suspected(is
     worker = Shortener(TimeLimit.by_default(60, Paused), lambda: is_suspected)
     first = draw(worker)
     assert (len(first.record.history.operations) > 1000) == is_suspected
+    assert (worker.limit.spent > 100) == is_suspected  # the whole queue takes 125 seconds
     assert run(first.schedule, Paused).digest == first.record.digest
     assert worker.take_shortened()
     parent = Shortener(TimeLimit.by_default(0, Paused))
@@ -281,11 +282,11 @@ def test_the_first_schedule_is_whole_even_without_any_time(monkeypatch):
 @pytest.mark.medium
 @pytest.mark.usefixtures("clocks")
 def test_a_suspect_takes_the_stops_of_its_runs_to_the_parent(tmp_path):
-    _, _, worker = search_once(tmp_path, 0, "long-runs")
-    worker.open[0] = Suspect(0, "NoHang", "a call timed out")
+    _, _, worker = search_once(tmp_path, 0, "long-runs", number=1)
+    worker.open[1] = Suspect(1, "NoHang", "a call timed out")
     parent = open_suspicions(tmp_path, 60)
     parent.adopt(worker.hand_over())
-    assert parent.shortener.stops[0] == worker.shortener.stops[0] != (inf,)
+    assert parent.shortener.stops[1] == worker.shortener.stops[1] != (inf,)
 
 
 def test_all_last_turns_share_one_limit(tmp_path, clocks):
