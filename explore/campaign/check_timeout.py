@@ -105,12 +105,12 @@ class CheckTimer:
 
     def on_check_started(self, told: Callable[[], str], name: str = "") -> None:
         """Record the start of a check, or of a nested part of one.  `told` returns a description of its progress."""
-        self._active_checks.append(told)
-        if len(self._active_checks) == 1:
+        if not self._active_checks:
             self._name = name
             self._time = self._time.start_another(self._limit)
             self._since = self._next = self._clock()
             self._due = self._since + self._seconds
+        self._active_checks.append(told)  # last, because a signal in the calls above must not see the times of the previous check
 
     def on_check_ended(self) -> None:
         """Record the end of the innermost check."""

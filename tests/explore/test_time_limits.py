@@ -14,8 +14,9 @@ from typing import ClassVar
 import pytest
 
 from killpoint import Scenario, faults, operation, unique
+from killpoint.explore.campaign import batch
 from killpoint.explore.campaign.batch import Batch
-from killpoint.explore.campaign.check_timeout import make_check_timer
+from killpoint.explore.campaign.check_timeout import CheckTimer, make_check_timer
 from killpoint.explore.campaign.loop import search
 from killpoint.explore.campaign.search_state import SearchState
 from killpoint.explore.campaign.suspicions import Suspect, Suspicions
@@ -104,6 +105,19 @@ def test_only_a_given_limit_of_a_check_counts_the_wait_for_a_core(clocks, monkey
             clocks.cpu += 0.25
             timer.on_check_running()
     assert clocks.wall == wall
+
+
+def test_a_signal_at_the_start_of_a_check_does_not_interrupt_it(monkeypatch):
+    timer, signals = CheckTimer(lambda _line: None, limit=10, clock=lambda: 100.0), []
+    start = TimeLimit.start_another
+
+    def start_with_signal(limit, seconds):
+        signals.append(timer.enforce_limit(sys._getframe()))
+        return start(limit, seconds)
+
+    monkeypatch.setattr(TimeLimit, "start_another", start_with_signal)
+    timer.on_check_started(str)
+    assert signals == [None]
 
 
 def test_process_hosts_count_wall_time(clocks, monkeypatch):
@@ -287,6 +301,24 @@ def test_a_suspect_takes_the_stops_of_its_runs_to_the_parent(tmp_path):
     parent = open_suspicions(tmp_path, 60)
     parent.adopt(worker.hand_over())
     assert parent.shortener.stops[1] == worker.shortener.stops[1] != (inf,)
+
+
+class Broken(Slow):
+    @operation(final=True)
+    async def read(self, client):
+        raise ValueError("planted")
+
+
+@pytest.mark.medium
+@pytest.mark.usefixtures("clocks")
+def test_the_parent_repeats_the_shortened_schedule_that_has_failed_in_a_worker(tmp_path, monkeypatch):
+    monkeypatch.setattr(batch, "_load_scenario", lambda *_: Broken)
+    sent = batch.run_batch(batch.Campaign("file.py:Broken", 1, nemesis="long-runs", seconds=0.0, folder=str(tmp_path)), 1, 2)
+    assert sent.tallies[0].shortened == 1
+    parent = Suspicions(Broken, "file.py:Broken", tmp_path, "seed 1", print, limit=TimeLimit.by_default(1000, Broken))
+    parent.adopt(sent.list_suspects())
+    again = search(Broken, seed=1, first=1, examples=2, nemesis="long-runs", watch=parent.watch)
+    assert again.statistics.events == sent.tallies[0].events
 
 
 def test_all_last_turns_share_one_limit(tmp_path, clocks):
