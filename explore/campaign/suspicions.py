@@ -131,6 +131,8 @@ class Suspicions:
         self._was_told = False
         self.open: dict[int, Suspect] = {}
         """The suspects that wait for another turn, by number."""
+        self.show_progress: Callable[[], None] = lambda: None
+        """Called now and then during a run, so that a long one does not silence the search."""
         self.failed: set[int] = set()
         """The numbers that have failed in a worker.  Their confirmation has no limit, because it is known to end."""
 
@@ -203,6 +205,7 @@ class Suspicions:
 
     def is_overdue(self) -> bool:
         """Return True if the confirmation has used up its time.  Tell the user of one that takes long."""
+        self.show_progress()
         if self._current is None or self._turn is None:
             return False
         if not self._was_told and self._turn.wall_seconds >= QUIET:

@@ -2,21 +2,26 @@
 
 from __future__ import annotations
 
-__all__ = ["LOG_INTERVAL", "Throttle"]
+__all__ = ["LOG_INTERVAL", "PYTEST_INTERVAL", "Throttle"]
 
 LOG_INTERVAL = 30.0
 """The fewest seconds between two progress lines without a terminal.  That shows a CI job to be alive, and does not bury its result."""
 
 
-class Throttle:
-    """The limit that all sources of progress on one stream share."""
+PYTEST_INTERVAL = 60.0
+"""The seconds between two lines of a test without a terminal.  A usual search on an idle core prints none."""
 
-    def __init__(self) -> None:
-        self._due = float("-inf")
+
+class Throttle:
+    """The limit that all sources of progress on one stream share.  It admits no line before `due`."""
+
+    def __init__(self, interval: float = LOG_INTERVAL, due: float = float("-inf")) -> None:
+        self._interval = interval
+        self._due = due
 
     def admit(self, now: float) -> bool:
         """Return True if a line may be written at `now`, in seconds, and count it as written."""
         if now < self._due:
             return False
-        self._due = now + LOG_INTERVAL
+        self._due = now + self._interval
         return True

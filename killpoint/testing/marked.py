@@ -27,6 +27,7 @@ from ..explore.marked.gaps import GapFinder
 from ..explore.marked.scenario import CONCURRENT, MarkedTest
 from ..explore.storage.schedule_files import sanitize_name
 from ..explore.support.options import PROFILES, ExploreOptions
+from ..explore.support.throttle import PYTEST_INTERVAL, Throttle
 from ..explore.support.time_limits import TimeLimit
 from ..properties._support.gc_control import gc_frozen
 from ..report.campaigns.stats import Tally
@@ -315,13 +316,21 @@ class MarkedSearch:
         def is_out_of_time() -> bool:
             return self._examples is None and self._tally.schedules >= self._least and self._time.spent >= SECONDS
 
+        throttle = Throttle(PYTEST_INTERVAL, PYTEST_INTERVAL)
+
+        def count(number: int, record: Record) -> None:
+            self._state.count(number, record)
+            seconds = self._time.wall_seconds
+            if throttle.admit(seconds):
+                self._options.tell(f"{clean(self._options.test, 200)}: {format_count(self._tally.schedules, 'run')} after {seconds:.0f} s")
+
         record = search(
             self._scenario,
             seed=self._options.seed,
             first=1,
             examples=self._examples or self._most,
             execute=self._gaps.run,
-            each=self._state.count,
+            each=count,
             stop=is_out_of_time,
         )
         if record is not None:

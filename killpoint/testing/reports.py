@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shlex
+import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -15,8 +16,9 @@ from ..explore.shrink.shrinker import Shrinker
 from ..explore.storage.schedule_files import SaveAttempt, file_name, save
 from ..explore.storage.secret_check import list_secret_warnings
 from ..explore.support.options import ExploreOptions
+from ..explore.support.throttle import PYTEST_INTERVAL, Throttle
 from ..properties._secrets.masking import mask_document
-from ..report.formatting import clean
+from ..report.formatting import clean, format_count
 from ..report.text import conditions_text
 from ..sim.record import Record
 from ..sim.scenario import Scenario
@@ -92,8 +94,15 @@ class Reporter:
             if path is None and self.again:
                 self.options.tell(f"    Seed: {self.again}")
 
+        throttle = Throttle(PYTEST_INTERVAL, time.monotonic() + PYTEST_INTERVAL)
+
+        def show_progress() -> None:
+            if throttle.admit(time.monotonic()):
+                left = format_count(len(shrinker.best.schedule.actions), "action")
+                self.options.tell(f"{clean(self.name, 200)}: shrinking, {left} left after {format_count(shrinker.runs, 'run')}")
+
         with interruptible() as stop, abandon_runs(stop):
-            shrinker = Shrinker(self.scenario, record, stop=stop)
+            shrinker = Shrinker(self.scenario, record, each=show_progress, stop=stop)
             finding = shrink_and_save(self.scenario, shrinker, folder=self.options.folder, name=self.name, saved=tell)
         self.unsaved = finding.unsaved
         if stop():

@@ -317,7 +317,7 @@ def test_ctrl_c_saves_a_later_failure_and_ends_the_workers(tmp_path):
 
 
 @pytest.mark.parametrize("has_terminal", [False, True])
-@pytest.mark.parametrize("wait", ["_QUIET", "_WITHOUT_TERMINAL"])
+@pytest.mark.parametrize("wait", ["_QUIET", "PYTEST_INTERVAL"])
 def test_a_log_and_a_terminal_show_the_progress_after_their_own_wait(monkeypatch, has_terminal, wait):
     monkeypatch.setattr(progress, "_QUIET", 3600.0)
     monkeypatch.setattr(progress, wait, 0.0)

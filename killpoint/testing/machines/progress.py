@@ -12,7 +12,7 @@ from ...explore.campaign.check_timeout import CheckTimer
 from ...explore.campaign.deferral import describe_deferred
 from ...explore.campaign.search_state import SearchState
 from ...explore.campaign.suspicions import Suspect, Suspicions
-from ...explore.support.throttle import LOG_INTERVAL
+from ...explore.support.throttle import LOG_INTERVAL, PYTEST_INTERVAL
 from ...explore.support.time_limits import TimeLimit
 from ...properties._support.interruption import check_watcher
 from ...report.campaigns.checked import describe_guesses, describe_judged
@@ -39,9 +39,6 @@ __all__ = ["Progress", "WorkerProgress", "events_of"]
 
 _QUIET = 5.0
 """The seconds before a test first shows its progress on a terminal."""
-
-_WITHOUT_TERMINAL = 60.0
-"""The seconds between two lines of progress in a log.  They show that a CI job is alive, and a usual search on an idle core prints none."""
 
 
 def events_of(record: Record) -> Iterator[str]:
@@ -93,8 +90,9 @@ class Progress:
         """The names that rules and invariants have passed to `find`."""
         self.replayed = 0
         self._digests: set[str] = set()
-        self._next_line = _QUIET if config.options.has_terminal else _WITHOUT_TERMINAL
+        self._next_line = _QUIET if config.options.has_terminal else PYTEST_INTERVAL
         self._jobs = 1
+        self.suspicions.show_progress = self.show if suspicions is None else lambda: None  # a worker prints nothing
         self._timer = check_watcher.listener if isinstance(check_watcher.listener, CheckTimer) else None
         if self._timer is not None:
             self._timer.costs.clear()  # the replays of known failures are not part of the search
@@ -166,7 +164,7 @@ class Progress:
         config, done, seconds = self.config, self.tally.schedules, self.limit.wall_seconds
         if seconds < self._next_line:
             return
-        self._next_line = seconds + (min(seconds, LOG_INTERVAL) if config.options.has_terminal else _WITHOUT_TERMINAL)
+        self._next_line = seconds + (min(seconds, LOG_INTERVAL) if config.options.has_terminal else PYTEST_INTERVAL)
         length = config.length
         goal = f"{length.least:,}" if done <= length.least else f"at most {length.most:,}"
         config.options.tell(escape_line(f"{config.name}: {done:,} of {goal} schedules after {seconds:.0f} s"))
