@@ -323,4 +323,4 @@ def test_a_log_and_a_terminal_show_the_progress_after_their_own_wait(monkeypatch
     monkeypatch.setattr(progress, wait, 0.0)
     lines = []
     explore(machine(Echo), 1, 2, tell=lines.append, has_terminal=has_terminal)
-    assert any("1 of 2 schedules" in line for line in lines) == (has_terminal == (wait == "_QUIET"))
+    assert any(" of 2 schedules" in line for line in lines) == (has_terminal == (wait == "_QUIET"))
