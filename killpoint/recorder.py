@@ -27,6 +27,7 @@ from .properties.history import Complete, History, HistoryError, Invoke, Outcome
 from .properties.readers import write_history
 from .properties.values import is_value
 from .properties.values.classes import name_class
+from .properties.values.encoding import compares_by_identity
 from .properties.values.kinds import is_frozen_record, replace_fields
 from .properties.values.stand_ins import make_record_class
 
@@ -63,8 +64,8 @@ class Recorder:
     """A thread-safe recorder of the operations that clients in this process perform.
 
     Arguments and results are converted to history values.  Lists, sets, mappings, arrays and dataclasses become tuples.  Enum members
-    become their values, decimals become fractions, and dates, paths and UUIDs become strings.  A msgspec struct keeps its class and
-    its fields.  A mutable one is copied into a frozen class of the same name.
+    become their values, decimals become fractions, and dates, paths and UUIDs become strings.  A msgspec struct keeps its class, and its
+    fields are converted.  If it is mutable or has `eq=False`, it is copied into a frozen class of the same name that compares by value.
 
     Args:
         keep_types: Record immutable values unchanged, so that `Paid(7)` differs from `Cancelled(7)`.  A set becomes a frozen set, and the
@@ -169,7 +170,7 @@ def _to_value(thing: object, keep_types: bool) -> Value:
         parts = tuple(convert(getattr(thing, one.name)) for one in fields(thing))
         return (type(thing).__qualname__, *parts) if keep_types else parts
     if isinstance(thing, Struct):
-        return _freeze_struct(thing)
+        return _freeze_struct(thing, keep_types)
     if type(thing).__module__ == "numpy" and hasattr(thing, "tolist"):  # avoids importing numpy, which is optional
         return convert(thing.tolist())
     if isinstance(thing, bytearray):
@@ -179,12 +180,10 @@ def _to_value(thing: object, keep_types: bool) -> Value:
     raise HistoryError(f"{render(thing)} ({type(thing).__name__}) is not a supported history value: record a string or number instead")
 
 
-def _freeze_struct(struct: Struct) -> Value:
-    """Return an immutable copy that equals only the copies of structs of the same class."""
-    if is_value(struct):
-        return struct
+def _freeze_struct(struct: Struct, keep_types: bool) -> Value:
+    """Return an immutable copy with converted fields.  It equals only the copies of structs of the same class."""
     kind, names = type(struct), struct.__struct_fields__
-    parts = {name: _to_value(getattr(struct, name), keep_types=True) for name in names}
-    if is_frozen_record(kind):
+    parts = {name: _to_value(getattr(struct, name), keep_types) for name in names}
+    if is_frozen_record(kind) and not compares_by_identity(kind):
         return replace_fields(struct, parts)
     return make_record_class(name_class(kind), names, (), (), is_tuple=False)(**parts)

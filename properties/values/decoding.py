@@ -13,7 +13,7 @@ import msgspec
 
 from .atoms import PARSERS
 from .classes import ClassIndex
-from .encoding import describe_record
+from .encoding import compares_by_identity, describe_record
 from .kinds import DEEPEST, list_fields
 from .stand_ins import make_member, make_record_class
 
@@ -124,6 +124,7 @@ class Decoder:
             kind = self._find(name)
             traits = describe_record(kind)
             compares_alike = all(traits.get(trait) == data.get(trait) for trait in ("own_equality", "uncompared"))
+            compares_alike = compares_alike and not compares_by_identity(kind)  # a Recorder's copy of such a struct compares by value
             if compares_alike and list_fields(kind) == fields and issubclass(kind, tuple) == is_tuple:
                 return self._shapes.setdefault(shape, kind)
         if data.get("own_equality") and "equality" in data and not is_tuple:

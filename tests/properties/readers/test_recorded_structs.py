@@ -1,5 +1,9 @@
 """A recorded struct keeps its class and its fields, also in a saved history."""
 
+import enum
+from datetime import date
+from uuid import UUID
+
 import msgspec
 import pytest
 
@@ -62,3 +66,26 @@ def test_a_specification_may_unpack_a_struct_whose_class_still_counts(frozen):
     for read, expected in ((opened(3), "valid"), ((3,), "valid"), (opened(4), "invalid"), (closed(3), "invalid")):
         verdict = check(record(("put", put("k", opened(3)), None), ("get", None, read)), Positional())
         assert verdict.status == expected, str(verdict)
+
+
+class Colour(enum.Enum):
+    RED = "red"
+
+
+@pytest.mark.parametrize("options", [{}, {"frozen": True}, {"eq": False}, {"frozen": True, "eq": False}], ids=str)
+@pytest.mark.parametrize(
+    ("written", "read"),
+    [(Colour.RED, "red"), (UUID(int=5), str(UUID(int=5))), ({"day": date(2020, 1, 2)}, {"day": "2020-01-02"}), (frozenset({1}), [1])],
+)
+def test_the_fields_of_a_struct_are_converted_and_compared_by_value(tmp_path, options, written, read):
+    box = msgspec.defstruct("Box", ["content"], **options)
+    for content, expected in ((read, "valid"), ("other", "invalid")):
+        log = record(("write", box(box(written)), None), ("read", None, box(box(content))))
+        log.save(tmp_path / "history.jsonl")
+        assert check(log.history(), "register").status == check(tmp_path / "history.jsonl", "register").status == expected
+
+
+@pytest.mark.parametrize("frozen", [False, True])
+def test_keep_types_also_keeps_the_types_of_fields(frozen):
+    box = msgspec.defstruct("Box", ["content"], frozen=frozen)
+    assert record(("write", box(Colour.RED), None), keep_types=True).history().operations[0].argument.content is Colour.RED
