@@ -99,9 +99,12 @@ FORMAT_WITH_MACHINE = "killpoint.schedule/4"
 """The format of a file that names a state machine."""
 FORMAT_WITH_VALUES = "killpoint.schedule/5"
 """The format of a file with values that plain JSON would change, or with `wall_clock_start`."""
-FORMAT_WITH_FORKS = "killpoint.schedule/6"
-"""The format of a file with a twin or a disk rollback.  It encodes values as format 5 does."""
-BEHAVIOUR = 19
+FORMAT_WITH_DURABLE_FORKS = "killpoint.schedule/6"
+"""The format in which a twin or a disk rollback always copies the durable state.  It is only read."""
+FORMAT_WITH_FORKS = "killpoint.schedule/7"
+"""The format of a file with a twin or a disk rollback."""
+_TAGGED_FORMATS = (FORMAT_WITH_VALUES, FORMAT_WITH_DURABLE_FORKS, FORMAT_WITH_FORKS)
+BEHAVIOUR = 20
 """The version of the simulator's behaviour.  Increase it with every change that gives an existing schedule another run digest."""
 
 _SHARED_LEAD = frozenset(map(str, range(2, 12)))
@@ -417,12 +420,12 @@ class _Decoder:
         if not isinstance(document, dict) or not isinstance(document.get("format"), str):
             raise self.fail('this is not a schedule: it has no "format"')
         form = document["format"]
-        if form not in (FORMAT, FORMAT_WITH_LOADS, FORMAT_WITH_CHOICES, FORMAT_WITH_MACHINE, FORMAT_WITH_VALUES, FORMAT_WITH_FORKS):
+        if form not in (FORMAT, FORMAT_WITH_LOADS, FORMAT_WITH_CHOICES, FORMAT_WITH_MACHINE, *_TAGGED_FORMATS):
             family, _, number = form.partition("/")
             if family == FORMAT.partition("/")[0] and number.isdigit():
-                raise self.fail(f"made by a newer Killpoint (format {number}, this one reads 1 to 6): upgrade killpoint", "format")
+                raise self.fail(f"made by a newer Killpoint (format {number}, this one reads 1 to 7): upgrade killpoint", "format")
             raise self.fail(f"format {form[:40]!r} is not {FORMAT}", "format")
-        self._has_tags = form in (FORMAT_WITH_VALUES, FORMAT_WITH_FORKS)
+        self._has_tags = form in _TAGGED_FORMATS
         unknown = next((str(key) for key in document if key not in _FIELDS), None)
         if unknown is not None:
             raise self.fail(f"a schedule has no field {unknown[:40]!r}; it has {', '.join(_FIELDS)}", unknown)
@@ -572,7 +575,7 @@ class _Decoder:
         tagged = fields.get(FAULT_FIELDS)
         if self._has_tags and len(fields) == 1 and isinstance(tagged, dict):
             try:
-                fault = kind(**{name: self._read_value(data) for name, data in tagged.items()})  # type: ignore[arg-type]
+                fault = kind(**{**kind.if_not_stored, **{name: self._read_value(data) for name, data in tagged.items()}})  # type: ignore[arg-type]
             except TypeError as error:
                 raise ValueError(f"fault {kind.kind()}: {error}") from None
             msgspec.convert(fault.duration, float)

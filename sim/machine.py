@@ -151,6 +151,8 @@ class Machine:
         self.may_stand_down = False  # whether its program can have noticed a twin or an old disk, and so is right to stop
         self.original: Machine | None = None
         """The machine of which this one is, or was, the twin."""
+        self.cloned_pid: int | None = None
+        """The process id that a twin shares with its original, if it does."""
         self.installed: frozenset[str] = frozenset()
         """The digests of the apps whose initial files were put on the disk."""
         self.last_loss = UnsyncedLoss(0, 0)  # the effect of the latest power loss
@@ -218,6 +220,11 @@ class Machine:
     def alive(self) -> bool:
         """True while a program runs here, paused or not."""
         return self.handle is not None
+
+    @property
+    def pid(self) -> int:
+        """The process id of an in-process program.  It changes with each start, and hosts differ for their first 100 starts."""
+        return self.cloned_pid or 1000 + 100 * self.index + self.incarnation
 
     @property
     def identity(self) -> Machine:

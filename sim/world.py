@@ -53,6 +53,7 @@ from .base.exit_status import ABORT_STATUSES, CLEAN_STATUSES, is_success
 from .cpu.task_order import arrange
 from .cpu.timing import stall_machine
 from .devices.clock import MachineClock
+from .disk import DiskImage
 from .engines.engine import Engine, LivelockError
 from .engines.error_log import ErrorLog
 from .engines.finalizers import FinalizerTracker
@@ -645,12 +646,12 @@ class World:
             twin.original, twin.is_forked = original, True
         return self.machines[name]
 
-    def start_twin(self, twin: Machine) -> None:
-        """Start a twin with the current program and durable files of its original."""
+    def start_twin(self, twin: Machine, disk: DiskImage) -> None:
+        """Start a twin with the current program of its original, and with a copy of its disk."""
         original = twin.identity
         twin.role = TWIN
         twin.may_stand_down = original.may_stand_down = True
-        twin.disk, twin.installed = original.disk.durable_copy(), original.installed
+        twin.disk, twin.installed = disk, original.installed
         twin.install(original.program, original.version)
         self.event_log.incident("twin", original.name, self.strike_index, twin=twin.name)
         self.start(twin)

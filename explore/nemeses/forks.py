@@ -11,7 +11,7 @@ from collections.abc import Iterator
 
 from ...sim.fault import AT_ONCE, Fault, vary_fault
 from ...sim.faults import Twin
-from ...sim.faults.forks import draw_peers
+from ...sim.faults.forks import redraw_fork
 from ...sim.schedule import Action, Inject
 from .base import built_in
 from .context import Context
@@ -51,7 +51,7 @@ def forks(ctx: Context) -> Iterator[Action] | None:
         # The next fault keeps a twin only if it comes before this one ends.
         continues = isinstance(faults[0], Twin) and random.random() < 0.6
         duration = round(end - at + (0.001 if continues else 0.0), 4)
-        plan += [Inject(round(at, 4), _redraw(ctx, fault, duration)) for fault in faults]
+        plan += [Inject(round(at, 4), vary_fault(redraw_fork(fault, random, ctx.cast), duration=duration)) for fault in faults]
         if not continues:  # the only copy now writes at least as much as it has missed
             end = _add_writes(ctx, plan, end + 0.002, random.choice([0.01, gap]), rounds + random.randrange(2))
         if random.random() < disturbs:
@@ -72,13 +72,6 @@ def _choose_faults(ctx: Context) -> list[Fault]:
     others = [name for name in targets if name != chosen]
     count = min((ctx.scenario._kp_limit_faulty() or 1) - 1, len(others))
     return [by_target[name] for name in (chosen, *ctx.random.sample(others, count))]
-
-
-def _redraw(ctx: Context, fault: Fault, duration: float) -> Fault:
-    """Return the fault with a duration in seconds, and a twin with new sides."""
-    if isinstance(fault, Twin):
-        fault = vary_fault(fault, peers=draw_peers(ctx.random, ctx.cast, fault.target), apart=ctx.random.random() < 0.5)
-    return vary_fault(fault, duration=duration)
 
 
 def _add_writes(ctx: Context, plan: Plan, start: float, gap: float, rounds: int) -> float:

@@ -14,6 +14,7 @@ from ...sim.faults import (
     ConnectionDrop,
     ConnectionReset,
     Delay,
+    DiskRollback,
     Duplicate,
     Flap,
     Kill,
@@ -234,6 +235,10 @@ def _propose_faults(fault: Fault) -> Iterator[Fault]:
         yield from _drop_each_host(fault, "companions")
     if isinstance(fault, Twin) and fault.apart:
         yield vary_fault(fault, apart=False)
+    if isinstance(fault, Twin) and fault.same_pid:
+        yield vary_fault(fault, same_pid=False)
+    if isinstance(fault, Twin | DiskRollback) and fault.durable_only:
+        yield vary_fault(fault, durable_only=False)
     if isinstance(fault, Twin):
         yield from _drop_each_host(fault, "peers")
     if isinstance(fault, Partition | Flap | Swizzle) and len(fault.groups()) > 1:

@@ -60,8 +60,8 @@ from ..interpose.process import (
     unsupported,
 )
 from ..interpose.process.signals import Handlers
+from ..interpose.threaded import native_ids, threading_api
 from ..interpose.threaded import patches as thread_patches
-from ..interpose.threaded import threading_api
 from ..sqlite import interception
 from ..state.packages import RUNTIME_PACKAGES
 from ..trio_engine import scopes, waiters
@@ -81,7 +81,7 @@ _OTHER_MODULES = (
     unsupported,
     *(environment, times, randomness, shared_generators, uuids, object_ids),
     *(c_calls, foreign, cryptography_keys, libpq, psutil_calls),
-    *(finalize_callbacks, waiters, scopes),
+    *(finalize_callbacks, native_ids, waiters, scopes),
 )
 """The other modules whose `PATCHES` every world installs."""
 

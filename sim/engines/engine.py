@@ -288,6 +288,9 @@ class EngineHost(Protocol):
     signals: Any
 
     @property
+    def pid(self) -> int: ...
+
+    @property
     def world(self) -> EngineWorld: ...
     @property
     def handle(self) -> _Handle | None: ...

@@ -64,6 +64,8 @@ class HostThread:
         self._wait: Wait | None = None
         self._ending = 0
         self._lost = False
+        self.native_id: int | None = None
+        """The id that the current call sees, once it has asked."""
         self.busy_loop = BusyLoop()
         # Create a real thread and real locks.  A Thread keeps a reference to `sys.stderr`, and a host's stream would keep its world alive.
         with running.outside(), contextlib.redirect_stderr(getattr(sys.stderr, "real", sys.stderr)):
@@ -100,6 +102,7 @@ class HostThread:
     def begin(self, call: Callable[[], object], name: str | None) -> Wait | None:
         """Start `call` and run it until it blocks or returns.  See `go_on`."""
         self._call, self._result = call, None
+        self.native_id = None
         self.busy_loop = BusyLoop()
         self._thread.name = name or "host thread"
         return self.go_on()

@@ -18,6 +18,9 @@ __all__ = ["Identity", "Ids", "Incarnation", "ProcessState", "forget_state", "st
 
 _THRESHOLDS = gc.get_threshold()
 
+_THREADS_PER_START = 1000
+"""The distance between the thread ids of two starts.  It keeps the ids of 30 hosts below Linux's limit of 2**22."""
+
 
 class Incarnation(Protocol):
     """A machine, of which only the number of its latest start is needed."""
@@ -59,6 +62,7 @@ class ProcessState:
         module_globals: The process's copy of the globals of each standard module that keeps state there, by the module's name.
         libpq: The sockets and connections of PostgreSQL's C client, once the program has used it.
         tls_contexts: The process's additions to each `ssl.SSLContext` that it has used.
+        thread_ids: The native ids that its other threads than the main one have received.
         daemon_threads: The threads that a program on trio has started, and that have not ended.
         on_daemon: Called with each daemon thread before it begins to run, and again at its first wait.
         busy_loop: The calls that trio's event loop repeats.
@@ -89,6 +93,7 @@ class ProcessState:
     module_globals: dict[str, dict[str, Any]] = field(default_factory=dict)
     libpq: Any = None
     tls_contexts: WeakKeyDictionary[Any, Any] = field(default_factory=WeakKeyDictionary)
+    thread_ids: range = range(0)
     daemon_threads: list[Thread] = field(default_factory=list)
     on_daemon: Callable[[Thread], None] | None = None
     busy_loop: BusyLoop = field(default_factory=BusyLoop)
@@ -106,6 +111,12 @@ class ProcessState:
         """Pass a daemon thread to `on_daemon`."""
         if self.on_daemon is not None:
             self.on_daemon(thread)
+
+    def create_thread_id(self, pid: int) -> int:
+        """Return the native id of a further thread of the process `pid`.  As on Linux, it differs from those of earlier starts."""
+        first = pid * _THREADS_PER_START
+        self.thread_ids = range(first, first + len(self.thread_ids) + 1)
+        return self.thread_ids[-1]
 
     def has_alias(self, pid: int) -> bool:
         """Return True if `pid` is the id of the real process that the host stands for."""

@@ -6,26 +6,47 @@ the fork, can survive them.  A forked host stays impaired for the rest of the ru
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Mapping
 from functools import partial
 from random import Random
-from typing import TYPE_CHECKING, ClassVar, Self
+from typing import TYPE_CHECKING, ClassVar, Self, TypeVar
 
 from ..base.limits import Hosts
 from ..budget import TOO_MANY_FAULTY, affords, affords_damage, strike_hosts
-from ..fault import Cast, Fault, FaultError, FaultMix, FaultOutcome, duration_of, target_of
+from ..fault import Cast, Fault, FaultError, FaultMix, FaultOutcome, duration_of, target_of, vary_fault
 from ..injecting.targeting import TWIN, name_twin
 from ..net.twins import Pair, Sides
 from .effects import watch_count
 
 if TYPE_CHECKING:
+    from ..disk import DiskImage
     from ..machine import Machine
     from ..world import World
 
-__all__ = ["DiskRollback", "Twin", "disk_rollbacks", "draw_peers", "twins"]
+__all__ = ["DiskRollback", "Twin", "disk_rollbacks", "redraw_fork", "twins"]
+
+_DURABLE_SHARE = 0.25
+"""The share of drawn copies that lack the unsynced changes.  Only a snapshot of a running host's block device is like that."""
+
+_Kind = TypeVar("_Kind", bound=Fault)
 
 
-class _Fork(Fault, frozen=True):
+class _Copy(Fault, frozen=True, kw_only=True):
+    """The keyword-only field of a fork.  The positional fields of a user's subclass do not have to follow it."""
+
+    durable_only: bool = False
+    if_not_stored: ClassVar[Mapping[str, object]] = {"durable_only": True}
+
+    def _kp_copy_disk(self, machine: Machine) -> DiskImage:
+        """Return a disk on which the copied files are durable."""
+        if self.durable_only:
+            return machine.disk.durable_copy()
+        disk = machine.disk.copy()
+        disk.sync_all()
+        return disk
+
+
+class _Fork(_Copy, frozen=True):
     tags: ClassVar[Collection[str]] = ("fork",)
     target: str
 
@@ -61,7 +82,7 @@ class _Fork(Fault, frozen=True):
 
 
 class Twin(_Fork, frozen=True):
-    """A second machine runs the host's program with its name, address and durable files (a stolen node key, a cloned machine).
+    """A second machine runs the host's program with its name, address and files (a stolen node key, a cloned machine).
 
     The twin starts like a restarted host, with random numbers of its own, and is killed after `duration` seconds.  Reports call it
     `n1-twin`.  Twin faults of one host that overlap share one twin, and the latest decides who reaches it.  The fault is effective once
@@ -71,22 +92,24 @@ class Twin(_Fork, frozen=True):
         peers: The hosts and clients whose requests, new connections and datagrams reach the twin.  Those of all others reach the
             original.  Plain messages of hosts reach both copies, and a reply reaches the copy that asked.
         apart: Whether each system host has a link only to its own copy.
+        same_pid: Whether the twin has its original's process id, as cloned containers do.
+        durable_only: Whether the twin gets only what a power loss would leave.  Otherwise it gets the files as the host sees them.
     """
 
     peers: tuple[str, ...] = ()
     apart: bool = False
+    same_pid: bool = False
 
     @classmethod
     def draw(cls, random: Random, cast: Cast) -> Self:
-        """Draw a target, the two sides, and a lifetime of 0.3 to 5 seconds."""
-        target = target_of(random, cast)
-        peers = draw_peers(random, cast, target)
-        return cls(target=target, peers=peers, apart=random.random() < 0.5, duration=duration_of(random, least=0.3, most=5.0))
+        """Draw a target, the two sides, the kind of copy, and a lifetime of 0.3 to 5 seconds."""
+        return redraw_fork(cls(target=target_of(random, cast), duration=duration_of(random, least=0.3, most=5.0)), random, cast)
 
     def describe(self) -> str:
         """Return a description such as `twin n1 for n2 c1, apart`."""
         peers = f" for {' '.join(self.peers)}" if self.peers else ""
-        return f"{self.kind()} {self.target}{peers}{', apart' if self.apart else ''}"
+        traits = {"apart": self.apart, "same pid": self.same_pid, "durable files only": self.durable_only}
+        return ", ".join([f"{self.kind()} {self.target}{peers}", *(name for name, is_set in traits.items() if is_set)])
 
     def strike(self, world: World) -> FaultOutcome:
         """Start the twin, or change its sides if it runs."""
@@ -102,7 +125,8 @@ class Twin(_Fork, frozen=True):
         twin = world.find_twin(original)
         pair = world.network.route_twin(twin)
         if not pair.sides:
-            world.start_twin(twin)
+            twin.cloned_pid = original.pid if self.same_pid else None
+            world.start_twin(twin, self._kp_copy_disk(original))
         pair.sides[world.strike_action] = Sides(frozenset(self.peers), self.apart)
         pair.askers.clear()
         end = partial(_end_twin, world, pair, world.strike_action)
@@ -116,7 +140,17 @@ def _end_twin(world: World, pair: Pair, action: int) -> None:
         world.end_twin(pair.twin)
 
 
-def draw_peers(random: Random, cast: Cast, target: str) -> tuple[str, ...]:
+def redraw_fork(fault: _Kind, random: Random, cast: Cast) -> _Kind:
+    """Draw the kind of copy of a twin or a rollback again, and the sides of a twin.  Return any other fault unchanged."""
+    changes: dict[str, object] = {}
+    if isinstance(fault, Twin):
+        changes.update(peers=_draw_peers(random, cast, fault.target), apart=random.random() < 0.5, same_pid=random.random() < 0.5)
+    if isinstance(fault, _Copy):
+        changes.update(durable_only=random.random() < _DURABLE_SHARE)
+    return vary_fault(fault, **changes)
+
+
+def _draw_peers(random: Random, cast: Cast, target: str) -> tuple[str, ...]:
     """Draw the twin's side: half of the other hosts, half of the outsiders and half of the clients.  Odd counts round either way."""
     peers: list[str] = []
     for group in (cast.hosts, cast.outsiders, cast.clients):
@@ -127,25 +161,32 @@ def draw_peers(random: Random, cast: Cast, target: str) -> tuple[str, ...]:
 
 
 class DiskRollback(_Fork, frozen=True):
-    """The durable files are copied now, and the host restarts from that copy after `duration` seconds (a restored backup or snapshot).
+    """The files are copied now, and the host restarts from that copy after `duration` seconds (a restored backup or snapshot).
 
     The files are consistent and the host's own, so only other hosts can show that they are old.  A host that is down at the time finds
     them at its next start.  The fault is effective if the files have changed in between.
+
+    Attributes:
+        durable_only: Whether the copy has only what a power loss would leave.  Otherwise it has the files as the host sees them.
     """
 
     tags: ClassVar[Collection[str]] = ("fork", "restart")
 
     @classmethod
     def draw(cls, random: Random, cast: Cast) -> Self:
-        """Draw a target, and an age of the copy from 0.1 to 3 seconds."""
-        return cls(target=target_of(random, cast), duration=duration_of(random, least=0.1, most=3.0))
+        """Draw a target, the kind of copy, and its age from 0.1 to 3 seconds."""
+        return redraw_fork(cls(target=target_of(random, cast), duration=duration_of(random, least=0.1, most=3.0)), random, cast)
+
+    def describe(self) -> str:
+        """Return a description such as `disk-rollback n1, durable files only`."""
+        return f"{self.kind()} {self.target}{', durable files only' if self.durable_only else ''}"
 
     def strike(self, world: World) -> FaultOutcome:
-        """Copy the target's durable files, and schedule their restore."""
+        """Copy the target's files, and schedule their restore."""
         return self._kp_strike_hosts(world, partial(self._kp_back_up, world))
 
     def _kp_back_up(self, world: World, machine: Machine) -> None:
-        backup, installed = machine.disk.durable_copy(), machine.installed
+        backup, installed = self._kp_copy_disk(machine), machine.installed
         action, cause = world.strike_action, world.strike_index
         world.fault_ends.mark_ineffective(action)
 
@@ -153,7 +194,7 @@ class DiskRollback(_Fork, frozen=True):
             was_alive = machine.alive
             if was_alive:
                 world.kill(machine, cause=cause)
-            if machine.disk.files() != backup.files() or machine.disk.durable() != backup.durable():
+            if _read_files(machine.disk) != _read_files(backup):
                 world.fault_ends.mark_effective(action)
                 machine.may_stand_down = True
             machine.disk, machine.installed = backup, installed
@@ -162,6 +203,10 @@ class DiskRollback(_Fork, frozen=True):
                 world.restart(machine, index)
 
         world.end_later(self.duration, restore)
+
+
+def _read_files(disk: DiskImage) -> dict[str, bytes]:
+    return {path: bytes(inode.data) for path, inode in disk.named().items()}
 
 
 def twins(*, hosts: Hosts = None, longest: float | None = None) -> FaultMix:

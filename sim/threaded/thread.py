@@ -26,7 +26,8 @@ if TYPE_CHECKING:
 
 __all__ = ["EndedError", "SimThread"]
 
-_FIRST_IDENT = 140_000_000_000
+_FIRST_IDENT, _PROCESS_SPAN, _PAGE = 140_000_000_000, 2**32, 4096
+"""A thread's `ident` is an address, which Linux chooses anew for each process.  These values make it look like one."""
 _SHORTEST_WAIT = 1e-6
 _ROUNDING = 1e-9
 """Added to each timeout, so that the program's own clock, which has another origin, has passed the deadline too."""
@@ -68,7 +69,7 @@ class SimThread:
     __slots__ = (
         *("__weakref__", "call", "carrier", "daemon", "deadline", "done", "engine", "ident", "interrupts", "joiners", "parked"),
         *("entering", "lines", "masked", "number", "preempted", "public", "spin_rounds", "spins", "ticket", "unwinds", "waiting_for"),
-        *("_spin", "busy_loop", "idle_waits", "loop_watch", "on_wait"),
+        *("_spin", "busy_loop", "idle_waits", "loop_watch", "native_id", "on_wait"),
     )
 
     def __init__(self, engine: ThreadEngine, call: Callable[[], object]) -> None:
@@ -76,7 +77,8 @@ class SimThread:
         self.call: Callable[[], object] | None = call
         self.carrier: Carrier | None = None
         self.number = engine.count("ident")
-        self.ident = _FIRST_IDENT + 4096 * self.number
+        self.ident = _FIRST_IDENT + _PROCESS_SPAN * engine.machine.pid + _PAGE * self.number
+        self.native_id: int | None = None
         self.public: threading.Thread | None = None
         self.daemon = self.done = self.entering = self.parked = False
         self.ticket = 0  # a timer counts only for the wait that set it

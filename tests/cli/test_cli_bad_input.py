@@ -54,8 +54,8 @@ def complaint(killpoint: Killpoint, *arguments: object) -> str:
     [
         (
             "schedule/1",
-            "schedule/7",
-            "bad.json, line 2: made by a newer Killpoint (format 7, this one reads 1 to 6): upgrade killpoint",
+            "schedule/8",
+            "bad.json, line 2: made by a newer Killpoint (format 8, this one reads 1 to 7): upgrade killpoint",
         ),
         ("killpoint.schedule/1", "jepsen.history/1", "bad.json, line 2: format 'jepsen.history/1' is not killpoint.schedule/1"),
         ("explore_scenarios.py:Forgetful", "atlantis", "bad.json, line 3: there is no scenario 'atlantis'"),

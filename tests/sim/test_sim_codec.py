@@ -126,9 +126,9 @@ WRONG = [
     # old text, new text, the expected line, and part of the message
     (
         '"format": "killpoint.schedule/1"',
-        '"format": "killpoint.schedule/7"',
+        '"format": "killpoint.schedule/8"',
         2,
-        "made by a newer Killpoint (format 7, this one reads 1 to 6)",
+        "made by a newer Killpoint (format 8, this one reads 1 to 7)",
     ),
     ('"format": "killpoint.schedule/1"', '"format": "sqlite"', 2, "format 'sqlite' is not killpoint.schedule/1"),
     ('"format": "killpoint.schedule/1"', '"format": 1', None, 'it has no "format"'),
@@ -386,9 +386,9 @@ def test_argument_identity_does_not_change_a_saved_run():
     assert run(codec.decode(codec.encode(drawn).encode(), "here").schedule, Pickling).digest == record.digest
 
 
-@pytest.mark.parametrize("fault", [Twin("n1"), DiskRollback("n1")])
-def test_a_file_with_a_fork_has_format_6_and_keeps_its_values(fault):
+@pytest.mark.parametrize("fault", [Twin("n1"), Twin("n1", same_pid=True, durable_only=True), DiskRollback("n1")])
+def test_a_file_with_a_fork_has_format_7_and_keeps_its_values(fault):
     schedule = Schedule("Register", 1, (Inject(0.1, fault), Call(0.2, "c1", "write", {"value": b"\xff"})))
     text = codec.encode(schedule)
-    assert json.loads(text)["format"] == "killpoint.schedule/6"
+    assert json.loads(text)["format"] == "killpoint.schedule/7"
     assert codec.decode(text.encode(), "new.json").schedule == schedule

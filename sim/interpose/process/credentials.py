@@ -95,8 +95,9 @@ def _initgroups(machine: Incarnation, real: Real, username: str, gid: int) -> No
 
 
 def is_own_process(machine: Incarnation, pid: int) -> bool:
-    """Return True if `pid` is 0, the id of the calling host's process, or an alias of that id."""
-    return pid in (0, os.getpid()) or state_of(machine).has_alias(pid)
+    """Return True if `pid` is 0, or the id of the calling host's process or of one of its threads, or an alias."""
+    state = state_of(machine)
+    return pid in (0, os.getpid()) or pid in state.thread_ids or state.has_alias(pid)
 
 
 def _find_process(machine: Incarnation, pid: int) -> ProcessState:

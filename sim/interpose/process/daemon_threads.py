@@ -96,6 +96,7 @@ def _run(machine: Machine, public: Any, alive: HostLock) -> None:
     """Call `run`, during which `threading.current_thread` returns the program's object."""
     running = state_of(machine).daemon_threads
     ident = public._ident = threading.get_ident()
+    public._native_id = threading.get_native_id()
     carrier, _INTERNALS._active[ident] = _INTERNALS._active[ident], public
     try:
         context = public._context if sys.version_info >= (3, 14) else Context()

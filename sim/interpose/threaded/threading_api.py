@@ -25,6 +25,7 @@ from ..current import machine_of
 from ..packages.anyio_backend import find_anyio_idle_waits, slow_anyio_worker
 from ..process.thread_errors import run_thread
 from .jobs import slow_job
+from .native_ids import find_native_id
 
 __all__ = ["IDENTITY", "PATCHES", "hash_by_age"]
 
@@ -60,12 +61,8 @@ def _public(thread: SimThread) -> threading.Thread:
 
 def _attach(thread: SimThread, public: Any) -> None:
     thread.public, thread.daemon = public, public.daemon
-    public._simulated, public._ident, public._native_id = thread, thread.ident, _native_id(thread)
+    public._simulated, public._ident, public._native_id = thread, thread.ident, find_native_id(machine_of(thread.engine), thread)
     public._started.set()
-
-
-def _native_id(thread: SimThread) -> int:
-    return thread.ident >> 12 & 0xFFFF
 
 
 def _start(thread: SimThread, public: Any) -> None:
@@ -175,7 +172,6 @@ def _restore_pool(reference: Callable[[], Any]) -> None:
 
 _FUNCTIONS: dict[str, Callable[..., Any]] = {
     "get_ident": lambda thread: thread.ident,
-    "get_native_id": _native_id,
     "current_thread": _public,
     "main_thread": lambda thread: _public(thread.engine.main),
     "enumerate": lambda thread: [_public(each) for each in (*thread.engine.threads, *thread.engine.shelved)],
@@ -187,7 +183,7 @@ IDENTITY = tuple(Patch(threading, name, function, for_threads) for name, functio
 """The patches of functions of `threading`.  Programs often import these by name, so every world installs them."""
 
 PATCHES = (
-    *patch_each(_thread, for_threads, {"start_new_thread": _start_raw, "get_ident": _get_ident, "get_native_id": _native_id}),
+    *patch_each(_thread, for_threads, {"start_new_thread": _start_raw, "get_ident": _get_ident}),
     *patch_each(os, for_threads, {"sched_yield": lambda thread: thread.sleep(0)}),
     Patch(threading.Thread, "start", _start, for_threads),
     Patch(threading.Thread, "join", _join, for_threads),

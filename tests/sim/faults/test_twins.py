@@ -99,14 +99,15 @@ def list_effects(record):
 # -- identity and routes ------------------------------------------------------------------------------
 
 
-def test_a_twin_has_the_names_and_the_durable_files_of_its_original(start):
+@pytest.mark.parametrize(("durable_only", "copied"), [(False, ("synced", "unsynced")), (True, ("synced",))])
+def test_a_twin_has_the_names_and_the_files_of_its_original(start, durable_only, copied):
     cluster = start()
     cluster.call("ask", "a", ("store", "synced"))
     cluster.call("ask", "a", ("store", "unsynced"))
-    cluster.inject(Twin("a", ("c1",)))
+    cluster.inject(Twin("a", ("c1",), durable_only=durable_only))
     assert cluster.call("ask", "a", "names", client="c1") == ("a", "a", "a", "a", ("b", "c"), "a")
     cluster.call("ask", "a", ("store", "own"), client="c1")
-    assert cluster.call("ask", "a", "files", client="c1") == ("own", "synced")
+    assert cluster.call("ask", "a", "files", client="c1") == ("own", *copied)
     assert cluster.call("ask", "a", "files", client="c2") == ("synced", "unsynced")
     assert cluster.hosts == ("a", "b", "c")
 
@@ -292,18 +293,19 @@ def test_other_datagrams_follow_the_sides(start, peers, reached):
 
 
 @pytest.mark.parametrize("is_down", [False, True])
-def test_a_rollback_returns_to_the_durable_files_of_its_start(start, is_down):
+@pytest.mark.parametrize(("durable_only", "copied"), [(False, ("old", "unsynced")), (True, ("old",))])
+def test_a_rollback_returns_to_the_files_of_its_start(start, is_down, durable_only, copied):
     cluster = start()
     cluster.call("ask", "a", ("store", "old"))
     cluster.call("ask", "a", ("store", "unsynced"))
-    cluster.inject(DiskRollback("a", duration=1.0))
+    cluster.inject(DiskRollback("a", duration=1.0, durable_only=durable_only))
     cluster.call("ask", "a", ("store", "new"))
     if is_down:
         cluster.kill("a")
     cluster.advance(1.0)
     assert bool(cluster.down) == is_down
     cluster.restart()
-    assert cluster.call("ask", "a", "files") == ("old",)
+    assert cluster.call("ask", "a", "files") == copied
     assert cluster.finish().record.strikes[0].effective
 
 
