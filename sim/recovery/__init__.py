@@ -7,7 +7,7 @@
 - `judge` decides which of the following checks a run gets, and marks it.
 - `hangs` is the check `NoHang`.  It calls the `rounds` of `probes`, and compares them with a `control` run without faults.
 - `slow_round` tests the excuses of that run, and `traffic` tests a recovery that came after a silence.
-- `backlog` tests whether further calls end a stall.
+- `backlog` tests whether further calls end a stall, and `relapse` whether a recovery that calls have caused lasts.
 - `retries` repeats interrupted calls with their own `unique` values.
 - `dead_threads` warns of a background thread that a fault has ended for good.
 - `experiment` judges a stall after too many crashes, by the reruns that `spacing` plays.

@@ -20,6 +20,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from functools import partial
+from itertools import takewhile
 from math import inf
 from typing import NamedTuple
 
@@ -31,15 +32,16 @@ from ..record import Doubt, Record, Severity
 from ..schedule import Schedule
 from ..workload.awaited import Awaited
 from ..workload.clients import Overdue
-from .backlog import count_catch_up_calls, is_intermittent
+from .backlog import call_burst, is_intermittent
 from .caller import Caller, Probe, Result
 from .control import CONFIRMATIONS, Excuses, call_control_rounds, call_suspects, list_due_keys, list_thefts, make_control
 from .horizon import UNJUDGED, limit_probes
 from .probes import Probes
-from .promise import doubt_outage
+from .promise import DEFAULT_DEADLINE, doubt_outage, find_damaged
 from .read_back import await_keys, list_unreadable, read_key
+from .relapse import RelapseWatch
 from .retries import check_retries
-from .rounds import Round, Rounds, list_starts
+from .rounds import Round, Rounds, Subject, list_starts
 from .slow_round import SlowRound
 from .symptoms import Symptoms
 from .traffic import Traffic
@@ -60,6 +62,7 @@ _SHOWN = 3
 
 _NO_PROBES = skip("every operation has `may_block`, or is never called", code="")
 _RAISE_FAILED = "Let the operation return or raise `Failed` for the errors that are right."
+_CATCH_UP = "Let the operation retry, or let the system catch up by itself."
 
 _Replay = Callable[[Schedule, bool], AbstractContextManager[Caller]]
 
@@ -127,6 +130,7 @@ class HangCheck:
         self._probes = Probes(caller.operations, record.history.operations)
         self._rounds = Rounds(self._probes, caller.world.clients, terms.began, caller.clients.refused)
         self._tests_clients = caller.clients.are_under_test
+        self._has_lost_host = bool(find_damaged(caller.world))
         self._excuses = Excuses()
         self._thefts = list_thefts(record)
         self._is_judging_theft = False
@@ -305,7 +309,62 @@ class HangCheck:
 
     def _check_settled(self, stall: _Stall) -> Finding:
         """Judge rounds that lack only excused answers."""
-        return min(self._mark_rounds(stall), self._check_traffic(stall), key=_rank)
+        return _run_checks(partial(self._mark_rounds, stall), partial(self._check_traffic, stall), partial(self._check_late, stall))
+
+    def _check_late(self, stall: _Stall) -> Finding:
+        """Judge a recovery that follows many failed probes.  Their errors may have masked the stall, the more so at a short deadline."""
+        is_whole, deadline = self._excuses.is_whole, self._terms.deadline
+        failed = list(takewhile(lambda each: not is_whole(each), stall.rounds))
+        if self._options.brief or self._has_few_errors(failed) or self._recovers_by_time(stall):
+            return HELD
+        starts = [each.start for each in stall.rounds]
+        watch = RelapseWatch(self._rounds, is_whole)
+        with self._replay(self._record.schedule, False) as again, again.detach() as events:
+            symptoms = Symptoms(again.world, events)
+            list(self._rounds.call_all(again, starts, deadline))
+            watch.call(again)
+            lines = symptoms.describe()
+        if watch.is_lasting:
+            return HELD
+        if watch.has_relapsed and not self._has_lost_host:  # such a host has to be ejected again and again
+            with self._replay_without_faults() as control, control.detach():
+                list(self._rounds.call_all(control, starts))
+                needs_faults = watch.needs_faults(control)
+            if needs_faults:
+                return self._judge_relapse(watch.relapses[0], lines)
+        if deadline < DEFAULT_DEADLINE and not self._passes_by_default():
+            error = self._describe_errors(self._excuses.list_unexcused(failed[-1]) or failed[-1].results)[0]
+            return self._doubt_failure(f"only frequent calls ended a stall ({error})", is_certain=True) or _doubt_mask(error)
+        return skip("calls ended a stall, and it could not be shown that the recovery lasts", _CATCH_UP, warn_after=BY_CHANCE)
+
+    def _has_few_errors(self, rounds: Iterable[Round]) -> bool:
+        """Return True if stale connections can explain the unexcused calls.  Each client may have one to each host that was struck."""
+        errors = sum(len(self._excuses.list_unexcused(each)) for each in rounds)
+        struck = {host for strike in self._record.strikes for host in strike.hosts}
+        return errors <= len(self._client_hosts) * max(len(struck), 1)
+
+    def _recovers_by_time(self, stall: _Stall) -> bool:
+        """Return True if the same number of rounds has few errors when they all come after the time of the recovery."""
+        ended = max((result.end.time for each in stall.rounds for result in each.results if result.end is not None), default=0.0)
+        with self._replay(self._record.schedule, False) as again, again.detach():
+            again.wait(ended - again.world.now)
+            return self._has_few_errors(self._rounds.call_all(again, [0.0] * len(stall.rounds)))
+
+    def _passes_by_default(self) -> bool:
+        """Return True if a round is whole at the pace of the default deadline."""
+        starts = list_starts(DEFAULT_DEADLINE, is_brief=False)
+        with self._replay(self._record.schedule, False) as again, again.detach():
+            return any(map(self._excuses.is_whole, self._rounds.call_all(again, starts, DEFAULT_DEADLINE)))
+
+    def _judge_relapse(self, relapse: Round, symptoms: Sequence[str]) -> Verdict | Doubt:
+        """Judge a stall that the probes have only masked."""
+        results = self._excuses.list_unexcused(relapse)
+        errors, probe = self._describe_errors(results), results[0].probe
+        problem = f"{self._caller.describe(probe)} kept failing after the faults, except for a while after many calls"
+        cause = f"the calls only hid the failure: it returned after {relapse.start:,.0f} idle seconds, and does not without faults"
+        calls = [call for call in self._probes.calls if self._probes.copy(call).identity == probe.identity]
+        doubt = self._doubt_failure(f"{problem} ({errors[0]})", is_certain=True)
+        return doubt or self._fail("no-recovery", problem, [*errors, cause, *symptoms], calls)
 
     def _mark_rounds(self, stall: _Stall) -> Mark:
         """Return `HELD` if some round needs no excuse, and otherwise name the excused operations."""
@@ -316,13 +375,13 @@ class HangCheck:
             return HELD
         if not self._probes.latest_ok and all(each.is_dead for each in stall.rounds):
             return skip("no call succeeded, with or without faults", code="")  # a search reports that as `nothing-ok`
-        excused = [result.probe for result in strict.list_unexcused(stall.rounds[-1])]
+        excused = strict.list_unexcused(stall.rounds[-1])
         working = {name for name, _ in self._excuses.recovered}
         # A stock may have run out, or the faults may have broken the operation.  This run cannot distinguish the two.
-        lost = [probe for probe in excused if probe.identity in self._excuses.answered and probe.operation not in working]
+        lost = [each for each in excused if each.probe.identity in self._excuses.answered and each.probe.operation not in working]
         if lost:
             reason = f"{_name_operations(lost)} got no answer after the faults, and stopped working later without faults too"
-            return excuse(reason, _RAISE_FAILED)
+            return excuse(f"{reason} ({_quote_errors(lost)})", _RAISE_FAILED)
         return _excuse_calls(excused, has_held=bool(working))
 
     def _check_lapsed(self, stall: _Stall) -> Finding:
@@ -465,7 +524,7 @@ class HangCheck:
             [error] = self._describe_errors([failed])
             evidence = self._compare_slowly(slow, earlier, failed)
             if evidence is Status.VALID:
-                findings.append(HELD if is_refused else _excuse_calls([probe], has_held=True))
+                findings.append(HELD if is_refused else _excuse_calls([failed], has_held=True))
             elif evidence is Status.UNKNOWN:
                 findings.append(_doubt_mixed(error))
             elif blames_clients:
@@ -578,15 +637,32 @@ class HangCheck:
         return self._fail("no-recovery", problem, [errors[0], *results[0].describe_reply(), *errors[1:], advice, *stall.symptoms], calls)
 
     def _doubt_backlog(self, stall: _Stall, stalled: Sequence[Result], error: str) -> Doubt | None:
-        """Return a warning if more calls than the rounds have made end the stall within the deadline."""
+        """Return a doubt if more calls than the rounds have made end the stall within the deadline, unless they only mask it."""
         if self._options.brief or not is_intermittent(stalled, [*stall.rounds, *stall.overtime]):
             return None
+        subjects: set[Subject] = {result.probe.identity for result in stalled}
+
+        def shows_recovery(latest: Round) -> bool:
+            # A refusal counts as an answer, but it is not a recovery.
+            return self._excuses.is_whole(latest) and all(result.is_success for result in latest.select(subjects))
+
+        watch = RelapseWatch(self._rounds, shows_recovery)
         with self._replay(self._record.schedule, False) as again, again.detach():
-            calls = count_catch_up_calls(again, self._rounds, stalled, self._excuses.is_whole, self._starts)
-        if calls is None:
-            return None
-        message = f"After faults, calls kept failing at the pace of the probes ({error}), but a burst of {calls:,} calls repaired that."
-        return Doubt("stuck-operation", Severity.WARNING, message, "Let the operation retry, or let the system catch up by itself.")
+            burst = call_burst(again, self._rounds, shows_recovery, self._terms.deadline)
+            if burst is None:
+                return None
+            watch.call(again)
+        if watch.has_relapsed:
+            with self._replay_without_faults() as control, control.detach():
+                for _ in range(burst.rounds):  # they may use up a stock
+                    self._rounds.call_long(control, Round(0.0))
+                if watch.needs_faults(control):
+                    return None
+        if not burst.is_steady or not watch.is_lasting:
+            return _doubt_mask(error)
+        repair = f"a burst of {burst.calls:,} calls repaired that"
+        message = f"After faults, calls kept failing at the pace of the probes ({error}), but {repair}."
+        return Doubt("stuck-operation", Severity.WARNING, message, _CATCH_UP)
 
     def _check_keys(self, missing: Sequence[Value]) -> Finding:
         """Return an invalid verdict if a key stays unreadable, although it is readable after the same calls without faults."""
@@ -719,12 +795,18 @@ def _rank(finding: Finding) -> tuple[int, int]:
     return (3 if finding.status is Status.VALID else 2), not finding.is_excuse
 
 
-def _name_operations(probes: Iterable[Probe]) -> str:
-    return ", ".join(sorted({probe.operation for probe in probes}))
+def _name_operations(results: Iterable[Result]) -> str:
+    return ", ".join(sorted({result.probe.operation for result in results}))
 
 
-def _excuse_calls(probes: Iterable[Probe], *, has_held: bool) -> Mark:
-    return excuse(f"calls of {_name_operations(probes)} also go wrong without faults", _RAISE_FAILED, has_held=has_held)
+def _quote_errors(results: Iterable[Result]) -> str:
+    errors = list(dict.fromkeys(result.error for result in results))
+    return f"ending with: {'; '.join(errors[:_SHOWN])}"
+
+
+def _excuse_calls(results: Sequence[Result], *, has_held: bool) -> Mark:
+    reason = f"calls of {_name_operations(results)} also go wrong without faults ({_quote_errors(results)})"
+    return excuse(reason, _RAISE_FAILED, has_held=has_held)
 
 
 def _keeps_succeeding(caller: Caller, probe: Probe) -> bool:
@@ -763,6 +845,11 @@ def _doubt_exhaustion(error: str) -> Doubt:
 def _doubt_revocation(error: str) -> Doubt:
     message = f"No call succeeded again in a run with a stolen key ({error})."
     return Doubt("no-recovery", Severity.WARNING, message, "Replace the key in `notice`, or add an operation that works without it.")
+
+
+def _doubt_mask(error: str) -> Doubt:
+    message = f"After faults, calls kept failing ({error}) until a burst of calls, which may have hidden the failure only for a while."
+    return Doubt("recovery-unconfirmed", Severity.UNKNOWN, message, _CATCH_UP)
 
 
 def _doubt_confirmation(problem: str) -> Doubt:

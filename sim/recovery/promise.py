@@ -15,6 +15,7 @@ from ..scenario import Scenario
 from ..world import World
 
 __all__ = [
+    "DEFAULT_DEADLINE",
     "Crash",
     "Recovery",
     "classify_recovery",
@@ -26,7 +27,7 @@ __all__ = [
     "measure_longest_outage",
 ]
 
-_DEADLINE = 600.0
+DEFAULT_DEADLINE = 600.0
 """The default virtual seconds for a recovery.  Few leases and failure detectors take longer."""
 
 _BACK_OFF = 2.0
@@ -121,7 +122,7 @@ def doubt_outage(problem: str) -> Doubt:
 
 def find_deadline(scenario: Scenario | type[Scenario], longest_outage: float) -> float:
     """Return the virtual seconds within which the system must recover."""
-    return scenario._kp_declared_deadline() or _DEADLINE + _BACK_OFF * round(longest_outage)
+    return scenario._kp_declared_deadline() or DEFAULT_DEADLINE + _BACK_OFF * round(longest_outage)
 
 
 def measure_longest_outage(strikes: Iterable[Strike], now: float) -> float:

@@ -166,7 +166,8 @@ def test_a_key_that_was_never_written_may_be_missing():
 def test_only_a_recovery_without_an_excuse_is_marked_as_plainly_held():
     assert play(after_restart("done")).marks[RECOVERY] == HELD
     mark = play(in_memory, Call(0.0, "c1", "get", {"key": "k9"}), KILL).marks[RECOVERY]
-    assert (mark.status, mark.is_excuse, mark.reason) == ("valid", True, "calls of get also go wrong without faults")
+    assert (mark.status, mark.is_excuse) == ("valid", True)
+    assert mark.reason == "calls of get also go wrong without faults (ending with: status 404)"
 
 
 def test_recovery_is_not_judged_if_every_operation_may_block():

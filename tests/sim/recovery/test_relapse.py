@@ -1,0 +1,106 @@
+"""A recovery that the probes have caused must last, whatever the deadline is."""
+
+from itertools import count
+from math import inf
+
+import pytest
+import trio
+
+from killpoint import Call, Inject, Scenario, Schedule, Unknown, faults, operation
+from killpoint.sim.base.marks import HELD, RECOVERY
+from killpoint.sim.session import run
+
+pytestmark = pytest.mark.medium
+
+BY_ROUNDS, BY_BURST = 45, 200
+"""The errors of four rounds, which only a short deadline brings within ten seconds, and more errors than all rounds cause."""
+
+
+def play(*, errors, window=10.0, seconds=inf, calls=inf, deadline=30.0, heartbeat=None, expires=inf):
+    """Run a server that fails two calls in three after its restart.
+
+    After `errors` of them within `window` seconds, it works for `seconds` and for `calls`.  With or without a restart, it fails every
+    call after `expires` seconds.
+    """
+
+    async def tick():
+        while heartbeat:  # noqa: ASYNC110
+            await trio.sleep(heartbeat)
+
+    async def serve(host):
+        began, recent, last_time, last_call = trio.current_time(), [], -inf, -inf
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(tick)
+            for number in count():
+                message = await host.receive()
+                now = trio.current_time()
+                is_masked = now < last_time and number < last_call
+                is_broken = host.incarnation > 1 and number % 3 and not is_masked
+                if is_broken:
+                    recent = [*(time for time in recent if time > now - window), now]
+                if len(recent) >= errors:
+                    recent, last_time, last_call = [], now + seconds, number + calls
+                message.reply("error" if is_broken or now > began + expires else "done")
+
+    class Masking(Scenario):
+        hosts = dict.fromkeys(["n1"], serve)
+        tolerates = 1
+        recovery_time = deadline
+
+        @operation()
+        async def ask(self, client):
+            if await client.request("n1", "ask", timeout=0.2) != "done":
+                raise Unknown("status 502")
+
+    actions = Call(0.1, "c1", "ask"), Inject(0.5, faults.Kill(target="n1", duration=0.1)), Call(0.7, "c1", "ask"), Call(0.8, "c1", "ask")
+    return run(Schedule("Masking", 0, actions), Masking)
+
+
+def summarize(record):
+    return record.failure.name if record.failure else [(doubt.code, doubt.severity) for doubt in record.doubts]
+
+
+UNKNOWN = [("recovery-unconfirmed", "unknown")]
+
+
+@pytest.mark.parametrize(("deadline", "seconds"), [(5.0, 30 * 86400.0), (30.0, 60.0), (600.0, 3600.0)])
+@pytest.mark.parametrize("errors", [5, BY_ROUNDS, BY_BURST], ids=["at once", "by the rounds", "by a burst"])
+def test_a_mask_that_expires_fails_under_every_deadline(errors, seconds, deadline):
+    assert summarize(play(errors=errors, seconds=seconds, deadline=deadline)) == "NoHang"
+
+
+def test_the_report_of_a_relapse_says_when_the_failure_returned():
+    lines = play(errors=BY_ROUNDS, seconds=60.0).failure.evidence.lines
+    assert any("it returned after 40 idle seconds" in line for line in lines)
+
+
+def test_a_lasting_repair_by_the_rounds_holds():
+    record = play(errors=BY_ROUNDS)
+    assert (summarize(record), record.marks[RECOVERY]) == ([], HELD)
+
+
+def test_a_lasting_repair_by_a_burst_is_a_warning():
+    assert summarize(play(errors=BY_BURST)) == [("stuck-operation", "warning")]
+
+
+def test_a_mask_that_lasts_for_some_calls_fails():
+    assert summarize(play(errors=BY_BURST, calls=1500)) == "NoHang"
+
+
+def test_a_relapse_that_needs_no_fault_is_unknown():
+    assert summarize(play(errors=BY_BURST, expires=86400.0)) == UNKNOWN
+
+
+def test_the_short_mask_of_a_busy_system_fails():
+    assert summarize(play(errors=BY_ROUNDS, seconds=60.0, heartbeat=0.1)) == "NoHang"
+
+
+@pytest.mark.parametrize("errors", [BY_ROUNDS, BY_BURST], ids=["by the rounds", "by a burst"])
+def test_a_mask_that_outlasts_the_simulation_is_unknown(errors):
+    assert summarize(play(errors=errors, seconds=86400.0, heartbeat=0.1)) == UNKNOWN
+
+
+@pytest.mark.parametrize("settings", [{"heartbeat": 0.1}, {"expires": 86400.0}], ids=str)
+def test_an_unconfirmed_repair_that_needs_no_fast_calls_leaves_only_its_run_unjudged(settings):
+    record = play(errors=BY_ROUNDS, window=inf, **settings)
+    assert (summarize(record), record.marks[RECOVERY].status) == ([], "unknown")
