@@ -18,7 +18,7 @@ from ..engines.stacks import list_running_frames
 from ..engines.watchdog import THREAD_YIELDS
 from .code_files import CodeFile, can_suspend, classify
 from .line_events import FrameState, LineEvents, call_as_program, enter_with_events
-from .variables import Variables
+from .variables import Variables, read_stack
 from .watchlist import Watchlist
 
 if TYPE_CHECKING:
@@ -62,12 +62,12 @@ class LoopWatch:
         if self._lines < _LINES:
             return
         if self._head is None and line <= state.previous_line:  # the GIL can switch threads at a backward jump
-            self._head, self._variables, self._ticket = (state, line), _read_stack(), thread.ticket
+            self._head, self._variables, self._ticket = (state, line), read_stack(), thread.ticket
         elif self._head == (state, line) or self._lines > 2 * _LINES:
             self._judge(thread, frame, has_looped=self._head == (state, line))
 
     def _judge(self, thread: SimThread, frame: FrameType, *, has_looped: bool) -> None:
-        is_unchanged = self._variables.matches(_read_stack())
+        is_unchanged = self._variables.matches(read_stack())
         self._lines, self._head, self._variables = 0, None, Variables(())
         if thread.ticket != self._ticket and has_looped:  # other threads have run, and the changes may be theirs
             return
@@ -85,10 +85,6 @@ def _has_partner(thread: SimThread) -> bool:
     """Return True if another thread could end a loop of `thread`.  One that joins it without a timeout cannot."""
     stuck = [other for other in thread.joiners if other.deadline == inf]
     return any(other is not thread and other not in stuck for other in thread.engine.threads)
-
-
-def _read_stack() -> Variables:
-    return Variables(frame for frame in list_running_frames() if classify(frame.f_code.co_filename).name)
 
 
 class QuietLines:

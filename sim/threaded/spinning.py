@@ -14,15 +14,17 @@ from ..engines.driving import outside
 from ..engines.spins import describe_loops
 from ..engines.stacks import list_program_entries, list_running_frames, running_stack
 from ..engines.watchdog import watchdog
-from .variables import Variables
+from .variables import Variables, read_stack
 
 if TYPE_CHECKING:
     from .engine import ThreadEngine
 
-__all__ = ["HOST_WAITS", "Spin"]
+__all__ = ["HOST_WAITS", "PATIENT_ROUNDS", "Spin"]
 
 HOST_WAITS = "HostWaits"
 """The name of the verdict."""
+PATIENT_ROUNDS = 20
+"""The rounds in which polls take about their real time.  They last 20 ms, which covers the start of a thread or a short sleep."""
 _LEAST_ROUNDS = 2500
 """The rounds that any loop may take, which are about 150,000 polls.  A batch of slow steps may yield between them."""
 _BATCH_FACTOR = 10
@@ -30,9 +32,15 @@ _BATCH_FACTOR = 10
 
 
 class Spin:
-    """The CPU time of one thread since it last waited by itself."""
+    """The CPU time of one thread since it last waited by itself.
+
+    Attributes:
+        is_working: Whether the variables of the thread's stack have changed in the last of the `PATIENT_ROUNDS`.
+    """
 
     def __init__(self) -> None:
+        self.is_working = False
+        self._own_variables: Variables | None = None
         self._seconds = 0.0
         self._resumed = _read_cpu()
         self._awaited: dict[object, object] | None = None
@@ -46,6 +54,11 @@ class Spin:
     def check(self, engine: ThreadEngine, rounds: int, verdict: str) -> None:
         """End a round of polls, and give the run up with the name `verdict` after `_LEAST_ROUNDS` and its limit of CPU time."""
         self._seconds += _read_cpu() - self._resumed
+        if rounds == PATIENT_ROUNDS - 2:
+            self._own_variables = read_stack()
+        elif self._own_variables is not None:
+            self.is_working = not self._own_variables.matches(read_stack())
+            self._own_variables = None
         if rounds == _LEAST_ROUNDS - 1:  # at a fixed round, because the copy keeps objects alive
             self._variables = _read_variables(engine)
         elif self._variables is not None:

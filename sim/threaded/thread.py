@@ -16,7 +16,7 @@ from ..engines.deadlines import describe_deadline
 from ..engines.engine import Watch, Watched
 from .context import here
 from .deadlocks import check_new_wait
-from .spinning import HOST_WAITS, Spin
+from .spinning import HOST_WAITS, PATIENT_ROUNDS, Spin
 
 if TYPE_CHECKING:
     from .carriers import Carrier
@@ -35,10 +35,13 @@ _YIELD = 1e-5
 """The seconds that `time.sleep(0)` takes.  Without it, a loop that waits for the clock would never end."""
 _SPINS, _SPIN_SECONDS = 1000, 0.001
 """This many polls in a row that find nothing take this long, for the same reason."""
-_PATIENT_ROUNDS, _LATE_SPINS = 20, 50
-"""After this many rounds of busy waiting, a round has fewer polls.  A wait of one second would otherwise cost a million of them."""
+_LATE_SPINS = 50
+"""The polls of a round after `PATIENT_ROUNDS` of busy waiting.  A wait of one second would otherwise cost a million of them."""
 _CHECK = 1 / 16
-"""The part of a poll for which a check such as `Event.is_set` counts.  Useful work makes these too, so they must take little time."""
+"""The part of a poll for which a check such as `Event.is_set` counts.  It then takes 62 ns at first, about as long as a real one."""
+_WORKING_ROUNDS = 5000
+"""The rounds after which the checks of a loop that works take as long as those of one that waits, because it may only count its attempts.
+The first 4,000,000 keep their real duration."""
 _MAX_UNWINDS = 200
 """How often a thread may wait again during teardown before it is abandoned."""
 
@@ -253,14 +256,18 @@ class SimThread:
 
     def count_check(self) -> None:
         """Count a call that asks about the state of other threads without waiting."""
-        if len(self.engine.threads) > 1:
-            self.spin(_CHECK)
+        if len(self.engine.threads) == 1:
+            return
+        share = 1.0
+        if self.spin_rounds >= PATIENT_ROUNDS and self._spin is not None and self._spin.is_working:
+            share = min(max(self.spin_rounds / _WORKING_ROUNDS, _LATE_SPINS / _SPINS), 1.0)  # makes up for the shorter rounds
+        self.spin(_CHECK * share)
 
     def spin(self, polls: float = 1, verdict: str = HOST_WAITS) -> None:
         """Count polls that found nothing, and let time pass after many.  `verdict` names the result if they never end."""
         self.spins += polls
         rounds = self.spin_rounds
-        if self.spins >= (_SPINS if rounds < _PATIENT_ROUNDS else _LATE_SPINS) or (self.unwinds and polls >= 1):
+        if self.spins >= (_SPINS if rounds < PATIENT_ROUNDS else _LATE_SPINS) or (self.unwinds and polls >= 1):
             if rounds and self._spin is not None:
                 self._spin.check(self.engine, rounds, verdict)
             self.pause_until(self.deadline_after(_SPIN_SECONDS))

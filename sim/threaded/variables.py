@@ -10,9 +10,11 @@ from types import CellType, FrameType, FunctionType, GetSetDescriptorType, Membe
 from typing import Any
 
 from ..cpython.operands import read_variables
+from ..engines.stacks import list_running_frames
 from ..state.holders import attributes_of
+from .code_files import classify
 
-__all__ = ["Variables"]
+__all__ = ["Variables", "read_stack"]
 
 _CONTAINERS: tuple[Any, ...] = list, dict, set, deque, bytearray
 
@@ -30,6 +32,11 @@ class Variables:
         if len(self._values) != len(other._values) or self._sizes != other._sizes:
             return False
         return all(map(is_, self._values, other._values))
+
+
+def read_stack() -> Variables:
+    """Return the variables of the program's frames in the calling thread."""
+    return Variables(frame for frame in list_running_frames() if classify(frame.f_code.co_filename).name)
 
 
 def _read_cell(value: object) -> object:

@@ -1,6 +1,7 @@
 """A thread that spins until another one has done something lets that thread run, in the same way in each run."""
 
 import importlib
+import itertools
 import queue
 import sys
 import threading
@@ -17,6 +18,7 @@ from killpoint.sim.base.doubts import Severity
 from killpoint.sim.engines.watchdog import watchdog
 from killpoint.sim.schedule import Noise
 from killpoint.sim.session import run
+from killpoint.sim.threaded import SimThread
 
 pytestmark = [pytest.mark.medium, pytest.mark.usefixtures("carrier")]
 
@@ -173,6 +175,32 @@ def test_a_computation_beside_a_new_thread_takes_no_time(compute):
         host.observe(seconds=time.monotonic() - began)
 
     assert {event.detail["seconds"] for event in play(program).trace if event.kind == "observe"} == {0.0}
+
+
+def test_the_checks_of_a_batch_take_their_real_time():
+    def program(host):
+        stop, began = threading.Event(), time.monotonic()
+        later(stop.set, seconds=10)
+        for _ in range(500_000):
+            stop.is_set()
+        host.observe(seconds=time.monotonic() - began)
+
+    [seconds] = [event.detail["seconds"] for event in play(program).trace if event.kind == "observe"]
+    assert seconds == pytest.approx(0.031, abs=0.002)
+
+
+def test_a_loop_that_only_waits_needs_few_checks_for_a_long_time(monkeypatch):
+    def program(_host):
+        ready = threading.Event()
+        later(ready.set, seconds=0.2)
+        time.sleep(0.0001)  # ends the watch for loops around a variable
+        while not ready.is_set():
+            pass
+
+    checks, count_check = itertools.count(), SimThread.count_check
+    monkeypatch.setattr(SimThread, "count_check", lambda thread: (next(checks), count_check(thread)))
+    assert play(program).status is Status.VALID
+    assert 400_000 < next(checks) < 500_000
 
 
 def test_another_trace_function_still_gets_its_lines():
