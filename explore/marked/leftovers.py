@@ -3,7 +3,7 @@
 A module may create a worker, an event loop or a connection at its first use, and keep it.  Such a resource ends with the run's host, so
 later runs and later tests would use a dead one.  The module, class, instance or container that has received it therefore gets back all
 the content that it had before the run.  So do the lists, dictionaries and sets among the test's parameters, which a test often
-uses up.  No other state is reset.
+uses up.  A search may `add` further holders.
 
 Cost: a comparison of all imported packages in the first run of a test.  Later runs repair only the holders that it has found.
 """
@@ -20,7 +20,7 @@ from types import FrameType, FunctionType, ModuleType
 from ...sim.interpose.inspection import is_lost_resource
 from ...sim.state import MISSING, SCALARS, Attributes, Change, FunctionCache, Holder, StateWatch, is_library, list_standard_objects
 
-__all__ = ["Leftovers"]
+__all__ = ["Leftovers", "restore"]
 
 _MOST_OBJECTS = 2000
 """How many objects are searched for a resource, the nearest first."""
@@ -46,6 +46,10 @@ class Leftovers:
         """Each holder, with its content before the current run."""
         self._is_running = False
 
+    def add(self, holders: Iterable[Holder]) -> None:
+        """Repair these holders too, from the next run on."""
+        self._holders.update((holder, holder.read()) for holder in holders)
+
     def begin_run(self) -> None:
         """Note the state before a run."""
         self._runs += 1
@@ -65,9 +69,9 @@ class Leftovers:
                 if change.holder not in self._holders and _holds_resource(change):
                     self._holders[change.holder] = change.holder.saved
         for holder in dict.fromkeys(change.holder for change in self._parameters.find_changes()):
-            _restore(holder, holder.saved)
+            restore(holder, holder.saved)
         for holder, content in self._holders.items():
-            _restore(holder, content)
+            restore(holder, content)
 
 
 def _holds_resource(change: Change) -> bool:
@@ -95,7 +99,8 @@ def _list_parts(value: object) -> Iterable[object]:
     return gc.get_referents(value)
 
 
-def _restore(holder: Holder, content: list[tuple[object, object]]) -> None:
+def restore(holder: Holder, content: list[tuple[object, object]]) -> None:
+    """Give a holder an earlier content."""
     if not isinstance(holder, Attributes):
         holder.write(content)
         return

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import os
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from collections.abc import Set as AbstractSet
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from functools import partial
@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, ClassVar
 import trio
 
 from ...sim.base.proxies import drop_real_proxies
+from ...sim.engines import state_of
 from ...sim.engines.watchdog import NeverYieldsError
 from ...sim.scenario import Scenario, ScenarioHooks
 from ...sim.schedule import Schedule
@@ -65,6 +66,8 @@ class MarkedTest(Scenario):
     _is_async: ClassVar[bool]
     _schedules: ClassVar[dict[int, MarkedSchedules]]
     leftovers: ClassVar[Leftovers]
+    on_return: ClassVar[list[Callable[[], None]]]
+    """The functions to call when the test has returned and has left threads behind."""
     body_run: BodyRun | None = None
 
     @classmethod
@@ -82,6 +85,11 @@ class MarkedTest(Scenario):
         if seed not in cls._schedules:
             cls._schedules[seed] = MarkedSchedules(cls, cls.reference, seed, is_async=cls._is_async)
         return cls._schedules[seed]
+
+    @classmethod
+    def forget_schedules(cls) -> None:
+        """Drop the surveys of the test's threads."""
+        cls._schedules.clear()
 
 
 class _MarkedHooks(ScenarioHooks[MarkedTest]):
@@ -160,7 +168,7 @@ def make_scenario(body: Body, reference: str, file: Path, settings: Mapping[str,
         requests = StopRequests(host._machine)
         with _own_environment(), _mocks_of(host):
             await _begin(body, host, process).run_on_trio(partial(adopt_argument, host._machine))
-        _end(host)
+        _end(host, has_threads=bool(state_of(host._machine).daemon_threads))
         with _own_environment():
             await let_daemons_finish(host._machine, requests)
 
@@ -178,7 +186,7 @@ def make_scenario(body: Body, reference: str, file: Path, settings: Mapping[str,
         host.sometimes(CONCURRENT, engine.count("ident") > 2 or engine.count("task") > 1 or settings["loop"] == "trio")
         for phrase in describe_unfinished(engine):
             host.sometimes(phrase)
-        _end(host)
+        _end(host, has_threads=len(engine.threads) > 1)
         host.world.unretrieved.begin_recovery()  # the test has had its chance to retrieve the errors of its tasks
         host.world.unretrieved.check(host.world.machines)
         with _own_environment():
@@ -187,7 +195,7 @@ def make_scenario(body: Body, reference: str, file: Path, settings: Mapping[str,
 
     on_trio = is_async(body.function) and settings["loop"] == "trio"
     members = {**settings, "hosts": {HOST: run_on_trio if on_trio else run_on_threads}, "reference": reference, "file": file}
-    members |= {"_is_async": is_async(body.function), "_schedules": {}, "leftovers": Leftovers(body.parameters)}
+    members |= {"_is_async": is_async(body.function), "_schedules": {}, "on_return": [], "leftovers": Leftovers(body.parameters)}
     return type("MarkedTest", (MarkedTest,), {**members, "name": reference.partition("::")[2], "__module__": __name__})
 
 
@@ -202,7 +210,12 @@ def _begin(body: Body, host: SimHost, process: OwnProcess) -> BodyRun:
     return scenario.body_run
 
 
-def _end(host: SimHost) -> None:
+def _end(host: SimHost, *, has_threads: bool) -> None:
+    scenario = host.world.scenario
+    assert isinstance(scenario, MarkedTest)
+    if has_threads:
+        for callback in scenario.on_return:
+            callback()
     if host.world.noise.observer is not None:
         host.world.noise.observer.on_return()
 

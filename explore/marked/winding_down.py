@@ -2,6 +2,8 @@
 
 A thread that was told to stop may still have to sign off, for example from a registry that later tests wait for.  The run has been judged
 by then, so nothing that these threads do can fail it.  `unfinished.py` warns about that.
+
+The time that they get is a guess.  It decides no verdict, because a search undoes their changes if a later run fails by them.
 """
 
 from __future__ import annotations

@@ -32,12 +32,15 @@ from ..sim.scenario import Scenario
 from ..sim.scenario.intent import FORMS, is_declaration
 from ..sim.scenario.settings import MARKER_SETTINGS, describe_place
 from ..testing.errors import PropertyFailedError
+from ..testing.late_changes import LateChanges
 from ..testing.marked import MarkedSearch, NotExploredError
 from .django_databases import copy_databases
 
 __all__ = ["MarkedItem"]
 
 __tracebackhide__ = True
+
+_LATE_CHANGES = pytest.StashKey[LateChanges]()
 
 _ALWAYS_PER_RUN = ("monkeypatch", "mocker", "capsys", "capsysbinary", "capteesys", "recwarn", "time_machine", "freezer")
 _NEVER_PER_RUN = ("anyio_backend", "event_loop", "event_loop_policy", "_django_db_marker", "_live_server_helper")
@@ -106,7 +109,8 @@ class MarkedItem:
                 with use(ExploreOptions(seed_source="default")):
                     loader.receive(scenario)
                 return
-            search = MarkedSearch(scenario, current(), self._list_shared(), examples=examples, explicit=explicit)
+            late = item.config.stash.setdefault(_LATE_CHANGES, LateChanges())
+            search = MarkedSearch(scenario, current(), self._list_shared(), examples=examples, explicit=explicit, late=late)
             failed = search.run()
         except NotExploredError as error:
             if explicit:

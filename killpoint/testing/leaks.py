@@ -9,7 +9,8 @@ from functools import cache, partial
 from typing import Any
 
 from ..sim.base.frames import part_of_importlib
-from ..sim.state import StateWatch, is_lazy_import, is_library, is_standard_memo, is_user_module, list_standard_objects
+from ..sim.state import Change, StateWatch, is_lazy_import, is_library, is_standard_memo, is_user_module, list_standard_objects
+from .late_changes import LateChanges
 
 __all__ = ["finding_leaks"]
 
@@ -35,20 +36,36 @@ def _execute(load: Callable[[Any], Any], spec: Any) -> Any:
 
 
 @contextmanager
-def finding_leaks(shared: Mapping[str, object]) -> Iterator[list[str]]:
-    """Yield a list that receives the paths of the objects that the block has changed.  `shared` has further objects, by name."""
+def finding_leaks(shared: Mapping[str, object], on_return: list[Callable[[], None]], late: LateChanges) -> Iterator[list[str]]:
+    """Yield a list that receives the paths of the objects that a run in the block has changed.
+
+    Args:
+        shared: Further objects, by name.
+        on_return: The scenario's list of that name.
+        late: Receives the changes that come after the test has returned.
+    """
     modules, values = _watch_modules(), StateWatch(is_library, list_standard_objects())
     modules.accept()
     modules.add_loaded(_is_application)
     for name, value in shared.items():
         values.add_object(name, value)
+
+    def list_changes() -> list[Change]:
+        changes = [*values.find_changes(), *modules.find_changes()]
+        return [change for change in changes if not is_lazy_import(change, is_user_module) and not is_standard_memo(change)]
+
     paths: list[str] = []
+    at_return: list[list[Change]] = []
+    on_return.append(lambda: at_return.append(list_changes()))
     load = _BOOTSTRAP["_load_unlocked"]
     _BOOTSTRAP["_load_unlocked"] = partial(_execute, load)
     try:
         yield paths
     finally:
         _BOOTSTRAP["_load_unlocked"] = load
-    changes = [*values.find_changes(), *modules.find_changes()]
-    changes = [change for change in changes if not is_lazy_import(change, is_user_module) and not is_standard_memo(change)]
+        on_return.pop()
+    changes = list_changes()
     paths += dict.fromkeys(change.path for change in changes)
+    if at_return:
+        early = {(change.path, id(change.new)) for change in at_return[0]}
+        late.add(change for change in changes if (change.path, id(change.new)) not in early)

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import shlex
 import unittest
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing, contextmanager
+from functools import partial
 from math import inf
 from pathlib import Path
 from traceback import walk_tb
@@ -47,11 +48,12 @@ from ..sim.engines.watchdog import watchdog
 from ..sim.processes import prepare_process_hosts
 from ..sim.record import Handling, Record
 from ..sim.schedule import Noise, Schedule
-from ..sim.session import Session
+from ..sim.session import Session, run
 from .doubts import list_failing, make_doubt_error, note_doubts, open_suspicions, save_doubts
 from .errors import NotDeterministicError, PropertyFailedError, warn_without_failing
 from .guard_warnings import warn_about_guards
 from .host_warnings import repeat_warnings
+from .late_changes import LateChanges
 from .leaks import finding_leaks
 from .reports import Reporter
 
@@ -70,6 +72,7 @@ _SLOW_RUN = 0.1
 
 _SKIPS = (pytest.skip.Exception, pytest.xfail.Exception, unittest.SkipTest)
 _LEAK_REMEDY = "Set that state up in the test or in a fixture."
+_LATE_REMEDY = "Stop that thread before its test ends."
 _UNSUPPORTED = "cannot be simulated"
 _LIMITS = ("crash:NeverYields", "crash:Flood", "crash:LivelockError", "crash:Unfinished")
 """The kinds of evidence of a test that exceeds a limit of the simulator."""
@@ -106,13 +109,21 @@ class MarkedSearch:
         shared: The values that outlive a run, by name.
         examples: The marker's number of runs, if it has one.
         explicit: False for a test that only `--killpoint-all` has selected.
+        late: The changes that the leftover threads of earlier tests have made.
 
     Attributes:
         error: The test's own exception in the reported run.  It is None for a hang.
     """
 
     def __init__(
-        self, scenario: type[MarkedTest], options: ExploreOptions, shared: Mapping[str, object], *, examples: int | None, explicit: bool
+        self,
+        scenario: type[MarkedTest],
+        options: ExploreOptions,
+        shared: Mapping[str, object],
+        *,
+        examples: int | None,
+        explicit: bool,
+        late: LateChanges | None = None,
     ) -> None:
         self._scenario = scenario
         self._options = options
@@ -132,6 +143,8 @@ class MarkedSearch:
         self._state = SearchState[None](scenario, self._tally, options.seed, suspicions)
         self._gaps = GapFinder(scenario, options.seed)
         self._leaks: list[str] = []
+        self._late = late or LateChanges()
+        self._undone: list[str] = []
         self._warnings: list[HostWarning] = []
         self._concurrent = True
         self._has_raised = False
@@ -175,13 +188,26 @@ class MarkedSearch:
             _hide_simulator(self.error)
         return record
 
+    def _run_without_late_changes(self, execute: Callable[[Schedule], Record], schedule: Schedule) -> Record:
+        """Execute a schedule.  If its failure needs the changes of leftover threads, undo them from now on, and execute it again."""
+        record = execute(schedule)
+        if record.failure is None or _exceeds_limit(record):
+            return record
+        with ignoring_breakpoints():
+            holders = self._late.undo_if_fatal(lambda: run(schedule, self._scenario).failure is not None)
+        if not holders:
+            return record
+        self._scenario.leftovers.add(holders)
+        self._scenario.forget_schedules()  # a failed run may have served as their survey
+        self._undone = [holder.path for holder in holders]
+        return execute(schedule)
+
     # -- without reordering -----------------------------------------------------------------------
 
     def _run_quietly(self) -> PropertyFailedError | None:
         """Run the schedule without noise twice, to find failures that need no reordering and state that leaks between runs."""
         schedule = generate(self._scenario, self._options.seed, 0)
-        with finding_leaks(self._shared) as leaks:
-            record = self._run_and_catch(schedule)
+        record = self._run_without_late_changes(self._run_and_find_leaks, schedule)
         self._state.count(0, record)
         self._gaps.add(record)
         if NO_REFUSAL in self._tally.reasons:
@@ -191,14 +217,18 @@ class MarkedSearch:
             self._reporter.notes += self._suspect_simulation()
             return self._reporter.report_unshrunk(record, f"It {_classify(record)}", evidence=self.error is None)
         repeat_warnings(self._warnings)
-        self._leaks = leaks
         self._require_independent_runs()
+        self._leaks = [path for path in self._leaks if path not in self._undone]
         self._concurrent = record.statistics.conditions.get(CONCURRENT, True)
         if self._leaks:
             self._reporter.notes.append(f"The test {self._describe_leaks()}")
         if self._leaks and self._explicit and "shared-state" not in self._tally.waive:
             warn_without_failing(f"{self._scenario.label()} {self._describe_leaks()}")
         return None
+
+    def _run_and_find_leaks(self, schedule: Schedule) -> Record:
+        with finding_leaks(self._shared, self._scenario.on_return, self._late) as self._leaks:
+            return self._run_and_catch(schedule)
 
     def _suspect_simulation(self) -> list[str]:
         """Return the lines for a failure that needs no reordering.  Only the user may decide to run the test on the real machine."""
@@ -235,7 +265,8 @@ class MarkedSearch:
 
     def _require_independent_runs(self) -> None:
         """Raise `NotExploredError` if the schedule without noise, which has passed, now fails."""
-        record = self._scenario.find_schedules(self._options.seed).repeat_quiet_run()
+        scenario, seed = self._scenario, self._options.seed
+        record = self._run_without_late_changes(lambda _: scenario.find_schedules(seed).repeat_quiet_run(), generate(scenario, seed, 0))
         if record.failure is None:
             return
         if _exceeds_limit(record):  # the repetition is traced, and therefore slower
@@ -253,8 +284,7 @@ class MarkedSearch:
         return f"{self._describe_changes()}  {_LEAK_REMEDY}"
 
     def _describe_changes(self) -> str:
-        names = ", ".join(f"`{clean(name, 80)}`" for name in self._leaks[:3])
-        return f"changes {names}, so only its first run starts from the original state."
+        return f"changes {_name_paths(self._leaks)}, so only its first run starts from the original state."
 
     # -- saved schedules --------------------------------------------------------------------------
 
@@ -329,7 +359,7 @@ class MarkedSearch:
             seed=self._options.seed,
             first=1,
             examples=self._examples or self._most,
-            execute=self._gaps.run,
+            execute=partial(self._run_without_late_changes, self._gaps.run),
             each=count,
             stop=is_out_of_time,
         )
@@ -403,6 +433,9 @@ class MarkedSearch:
         tally.conditions.clear()  # they are the marker's own, and the gaps describe them
         tally.given_doubts += self._gaps.list_doubts()
         tally.given_doubts += find_guard_doubts(self._scenario)
+        if self._undone:
+            message = f"A run failed only because threads that outlived earlier runs had changed {_name_paths(self._undone)}."
+            tally.given_doubts.append(Doubt("shared-state", Severity.WARNING, f"{message}  Killpoint undid that.", _LATE_REMEDY))
         if self._leaks:
             tally.given_doubts.append(Doubt("shared-state", Severity.WARNING, f"It {self._describe_changes()}", _LEAK_REMEDY))
         save_doubts(options, tally, self._reporter.name, self._scenario.reference)
@@ -418,6 +451,10 @@ class MarkedSearch:
             report = check_determinism(reference, schedules=options.determinism, seed=options.seed)
             if report.divergence is not None:
                 raise NotDeterministicError("\n".join(divergence_lines(reference, report)))
+
+
+def _name_paths(paths: list[str]) -> str:
+    return ", ".join(f"`{clean(path, 80)}`" for path in paths[:3])
 
 
 def _classify(record: Record) -> str:

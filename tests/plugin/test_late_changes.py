@@ -1,0 +1,103 @@
+"""A failure that needs the change of a thread from an earlier run is the doubt `shared-state`, and the search goes on."""
+
+import pytest
+
+pytest_plugins = ["pytester"]
+
+PRELUDE = """
+import threading, time
+import pytest, trio
+
+pytestmark = pytest.mark.killpoint(examples=4)
+ALARMS, alarms = [], 0
+
+def start(action):
+    def wait():
+        for _ in range(3):
+            time.sleep(1)
+        action()
+    threading.Thread(target=wait, daemon=True).start()
+
+def count():
+    global alarms
+    alarms += 1
+"""
+
+
+def run(pytester, body):
+    pytester.makepyfile(test_it=PRELUDE + body)
+    return pytester.runpytest("--killpoint-seed=1", "-p", "no:asyncio", "-p", "no:trio")
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize(
+    ("body", "path"),
+    [
+        pytest.param("def test():\n assert not ALARMS\n start(lambda: ALARMS.append(1))", "test_it.ALARMS", id="next run"),
+        pytest.param("def test():\n assert alarms < 3\n start(count)", "test_it.alarms", id="later run"),
+        pytest.param("def test_a():\n start(count)\ndef test_b():\n assert not alarms", "test_it.alarms", id="next test"),
+        pytest.param(
+            "def test():\n ALARMS.append(0)\n assert 1 not in ALARMS\n start(lambda: ALARMS.append(1))", "test_it.ALARMS", id="shared list"
+        ),
+        pytest.param(
+            "@pytest.mark.killpoint(loop='trio')\nasync def test():\n assert not alarms\n start(count)", "test_it.alarms", id="trio"
+        ),
+        pytest.param(
+            "@pytest.fixture(scope='module')\ndef seen():\n return []\ndef test(seen):\n assert not seen\n start(lambda: seen.append(1))",
+            "seen",
+            id="fixture",
+        ),
+    ],
+)
+def test_a_failure_by_a_late_change_is_a_doubt(pytester, body, path):
+    result = run(pytester, body)
+    assert result.ret == 0
+    result.stdout.fnmatch_lines([f"*shared-state*failed only because threads that outlived earlier runs had changed `{path}`*"])
+
+
+@pytest.mark.smoke
+def test_a_race_is_still_found_beside_a_late_change(pytester):
+    result = run(
+        pytester,
+        """
+@pytest.mark.killpoint(examples=60)
+def test():
+    assert not alarms
+    start(count)
+    box = {"sum": 0}
+    def add():
+        before = box["sum"]
+        box["sum"] = before + 1
+    threads = [threading.Thread(target=add) for _ in range(2)]
+    for thread in threads:
+        thread.start()
+    for thread in threads:
+        thread.join()
+    assert box["sum"] == 2
+""",
+    )
+    result.assert_outcomes(failed=1)
+    result.stdout.fnmatch_lines(["*assert 1 == 2*"])
+
+
+@pytest.mark.medium
+def test_a_late_change_excuses_no_other_failure_and_stays(pytester):
+    result = run(
+        pytester,
+        """
+def test_starts():
+    start(count)
+
+def test_fails_only_at_first():
+    ALARMS.append(1)
+    assert len(ALARMS) > 1
+
+def test_fails_by_its_own_change():
+    ALARMS.append(2)
+    assert ALARMS.count(2) == 1
+
+def test_needs_the_change():
+    assert alarms
+""",
+    )
+    result.assert_outcomes(passed=2, failed=2)
