@@ -336,6 +336,7 @@ OUTSIDE = {
     "uuid": "entropy",
 }
 ALLOWED = {
+    ("sim/interpose/threaded/native_ids.py", "threading"): "replaces its ids, and starts no thread",
     ("sim/interpose/threaded/polls.py", "threading"): "replaces methods of its classes, and starts no thread",
     ("sim/interpose/process/lifetimes.py", "threading"): "inspects simulated threads, and starts none",
     ("sim/interpose/network/tls_dates.py", "datetime"): "compares dates, and reads no clock",

@@ -18,7 +18,6 @@ from killpoint.sim.base.doubts import Severity
 from killpoint.sim.engines.watchdog import watchdog
 from killpoint.sim.schedule import Noise
 from killpoint.sim.session import run
-from killpoint.sim.threaded import SimThread
 
 pytestmark = [pytest.mark.medium, pytest.mark.usefixtures("carrier")]
 
@@ -197,8 +196,8 @@ def test_a_loop_that_only_waits_needs_few_checks_for_a_long_time(monkeypatch):
         while not ready.is_set():
             pass
 
-    checks, count_check = itertools.count(), SimThread.count_check
-    monkeypatch.setattr(SimThread, "count_check", lambda thread: (next(checks), count_check(thread)))
+    checks = itertools.count()
+    monkeypatch.setattr("killpoint.sim.interpose.threaded.polls.in_debugger", lambda: next(checks) < 0)  # each check asks that
     assert play(program).status is Status.VALID
     assert 400_000 < next(checks) < 500_000
 
