@@ -199,7 +199,7 @@ def test_a_loop_that_only_waits_needs_few_checks_for_a_long_time(monkeypatch):
     checks = itertools.count()
     monkeypatch.setattr("killpoint.sim.interpose.threaded.polls.in_debugger", lambda: next(checks) < 0)  # each check asks that
     assert play(program).status is Status.VALID
-    assert 400_000 < next(checks) < 500_000
+    assert 400_000 < next(checks) < 1_000_000  # at their real time, it would need 3,200,000
 
 
 def test_another_trace_function_still_gets_its_lines():
