@@ -71,3 +71,11 @@ def test_a_client_that_catches_up_by_its_calls_gets_a_warning():
 )
 def test_a_client_that_does_not_catch_up_in_time_fails(choose_reply):
     assert play(choose_reply).failure.name == "NoHang"
+
+
+@pytest.mark.parametrize(("first", "last"), [(100, 200), (200, 300)], ids=["third-last round", "second-last round"])
+def test_a_repair_is_not_confirmed_by_the_last_round_alone(first, last):
+    """The rounds come after about 121, 243 and 485 days."""
+    record = play(lag(lambda _number, seconds: "behind" if first < seconds / 86_400 < last else "done"))
+    assert record.failure is None
+    assert [(doubt.code, doubt.severity) for doubt in record.doubts] == [("recovery-unconfirmed", "unknown")]
