@@ -173,7 +173,7 @@ def _write_code(transcript: Transcript, folder: Path) -> None:
 
 
 def _run(command: str, folder: Path) -> subprocess.CompletedProcess[str]:
-    # The limit for shrinking and explaining is in real seconds, so the default would give a busy machine another report.
+    # The limit for shrinking and explaining is a time, so the default would give a slow machine another report.
     environment = os.environ | {"KILLPOINT_SHRINKING": "600"}
     for name in ("COLUMNS", "FORCE_COLOR", "KILLPOINT_VERBOSE", "KILLPOINT_SHOW_SECRETS", "PYTEST_ADDOPTS"):
         environment.pop(name, None)
