@@ -16,7 +16,7 @@ BY_ROUNDS, BY_BURST = 45, 200
 """The errors of four rounds, which only a short deadline brings within ten seconds, and more errors than all rounds cause."""
 
 
-def play(*, errors, window=10.0, seconds=inf, calls=inf, deadline=30.0, heartbeat=None, expires=inf):
+def play(*, errors, window=10.0, seconds=inf, calls=inf, deadline=30.0, heartbeat=None, expires=inf, others=()):
     """Run a server that fails two calls in three after its restart.
 
     After `errors` of them within `window` seconds, it works for `seconds` and for `calls`.  With or without a restart, it fails every
@@ -43,7 +43,7 @@ def play(*, errors, window=10.0, seconds=inf, calls=inf, deadline=30.0, heartbea
                 message.reply("error" if is_broken or now > began + expires else "done")
 
     class Masking(Scenario):
-        hosts = dict.fromkeys(["n1"], serve)
+        hosts = dict.fromkeys(["n1", "n2"], serve)
         tolerates = 1
         recovery_time = deadline
 
@@ -53,7 +53,7 @@ def play(*, errors, window=10.0, seconds=inf, calls=inf, deadline=30.0, heartbea
                 raise Unknown("status 502")
 
     actions = Call(0.1, "c1", "ask"), Inject(0.5, faults.Kill(target="n1", duration=0.1)), Call(0.7, "c1", "ask"), Call(0.8, "c1", "ask")
-    return run(Schedule("Masking", 0, actions), Masking)
+    return run(Schedule("Masking", 0, (*actions, *others)), Masking)
 
 
 def summarize(record):
@@ -85,6 +85,14 @@ def test_a_lasting_repair_by_a_burst_is_a_warning():
 
 def test_a_mask_that_lasts_for_some_calls_fails():
     assert summarize(play(errors=BY_BURST, calls=1500)) == "NoHang"
+
+
+def test_a_stall_that_returns_during_the_burst_is_unknown_although_the_last_rounds_work():
+    assert summarize(play(errors=BY_BURST, window=inf, calls=1500)) == UNKNOWN
+
+
+def test_a_host_that_has_lost_its_disk_may_be_ejected_again_and_again():
+    assert summarize(play(errors=10, seconds=60.0, others=[Inject(1.0, faults.DiskLoss("n1", duration=0.1))])) == []
 
 
 def test_a_relapse_that_needs_no_fault_is_unknown():
