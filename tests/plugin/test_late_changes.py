@@ -101,3 +101,4 @@ def test_needs_the_change():
 """,
     )
     result.assert_outcomes(passed=2, failed=2)
+    result.stdout.fnmatch_lines(["FAILED *test_fails_only_at_first*", "FAILED *test_fails_by_its_own_change*"])
