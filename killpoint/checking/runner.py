@@ -24,6 +24,7 @@ from ..properties.history import History, Operation
 from ..properties.isolation import Isolation, Places, in_history
 from ..properties.linearizability.checker import Linearizable
 from ..properties.linearizability.linearizations import Part
+from ..properties.linearizability.plain_refusals import learn_refusals
 from ..properties.models.independent import Independent, is_keyed_history
 from ..properties.models.kv import KeyValue
 from ..properties.models.locks import FencedMutex, OwnedMutex, ReentrantMutex, fill_in_lock_clients
@@ -410,6 +411,8 @@ def _check_specification(
         verdict = _add_line_numbers(_check_weaker(weaker, specification, given, timeout), history, path)
         return Examined(verdict, history, given, specification, weaker=weaker)
     with Limits(timeout) as limits:
+        if isinstance(specification, PlainModel):  # a picture needs the same refusals
+            specification = learn_refusals(specification, given)
         linearizable = Linearizable(specification, budget=None, places=_make_locator(path, history))
         verdict = linearizable.judge(given, limits.expired, fast=True)
         try:

@@ -18,6 +18,7 @@ depends on the machine.  A verdict that was cut short by a deadline states that.
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from copy import copy
 from dataclasses import dataclass, replace
 from functools import partial
@@ -29,7 +30,7 @@ from ..batch_monitor import MODEL_MISMATCH_ERRORS, BatchMonitor, add_scenario_ad
 from ..history import Complete, Event, Invoke, Operation, Outcome, operation_of, render
 from ..models.plain.calls import Declaration
 from ..models.plain.model import RUN_STEPS, Mode, PlainModel, is_plain_class
-from ..models.plain.runs import TooManyCasesError
+from ..models.plain.runs import DivergenceError, TooManyCasesError
 from ..models.revealing import find_revealing
 from ..models.user_model import check_outcome_types, find_unusable_value, guard_specification, is_user_written, validate_call
 from ..specification import Specification, SpecificationError, UnknownFunctionError, call_of, unknown_of
@@ -40,7 +41,9 @@ from .false_failures import false_failure_hint
 from .likely_orders import GUESSES, find_likely_order
 from .longest_prefix import find_longest_prefix
 from .online import ALIVE, OnlineLinearization, WitnessStatus
-from .plain_check import analyse_plain, check_independence
+from .plain_check import analyse_plain, replay_orders
+from .plain_faults import check_shared_data
+from .plain_refusals import describe_unchecked, find_refusal_doubt, learn_refusals
 from .search import CacheLimit, LinearizationSearch
 from .search_progress import SearchProgress, suggest_search_hints
 from .segments import SegmentChecker
@@ -295,6 +298,14 @@ def _take_turns(
     return LinearizabilityAnalysis(Status.VALID, spent)
 
 
+def _analyse_either(
+    specification: Specification, operations: Sequence[Operation], budget: int | None, expired: Callable[[], bool] | None, *, fast: bool
+) -> LinearizabilityAnalysis:
+    if isinstance(specification, PlainModel):
+        return analyse_plain(specification, operations, budget, partial(analyse, expired=expired, orders=True))
+    return analyse(specification, operations, budget, expired, fast=fast)
+
+
 def _count_copy_steps(specification: Specification) -> int:
     return specification.count_copy_steps() if isinstance(specification, PlainModel) else 0
 
@@ -326,7 +337,7 @@ class Linearizable:
     Attributes:
         specification: The sequential model: a `Specification` instance, or a plain class with a method for each operation.
         budget: The most search steps over all parts, or None for no limit.  The verdict is `unknown` at this limit.  Each run of a
-            plain class's method counts as 20 steps, plus one for every 8 items in its state.
+            plain class's method counts as 20 steps, plus one for every 8 items in its state.  Each call that is replayed counts as one.
         functions: Monitor only the operations with these names.  None checks all.
         places: A function that gives the operations' locations in their file, for the evidence.
         per: For a plain class, the argument that names an independent key.  Each key is then checked alone, on its own instance.
@@ -414,15 +425,19 @@ class Linearizable:
             SpecificationError: an operation does not fit the specification.
         """
         operations = [*operations]
-        analysis = self._kp_analyse(operations, self.budget, expired, fast=fast)
+        model = self.specification
+        if isinstance(model, PlainModel):
+            model = learn_refusals(model, operations)
+        analysis = _analyse_either(model, operations, self.budget, expired, fast=fast)
         if analysis.status is Status.VALID:
             if not operations:
                 return Verdict(self.name, Status.VALID, "there are no operations to explain")
-            if name := self._kp_find_lost_refusal(operations):
-                problem = f"{name} was not checked as a refusal, because it was recorded as an unknown outcome"
-                return Verdict(self.name, Status.UNKNOWN, f"{problem}: record it as a failure, as with attempt.fail(error)")
             how = f" (decided {analysis.method})" if analysis.method else ""
-            return Verdict(self.name, Status.VALID, f"{EXPLAINED}{how}{self._kp_describe_unchecked(operations)}")
+            if isinstance(model, PlainModel):
+                if doubt := find_refusal_doubt(model, operations):
+                    return Verdict(self.name, Status.UNKNOWN, doubt)
+                how += describe_unchecked(model, operations)
+            return Verdict(self.name, Status.VALID, f"{EXPLAINED}{how}")
         if analysis.status is Status.UNKNOWN:
             return Verdict(self.name, Status.UNKNOWN, f"{analysis.reason} ({analysis.steps} steps taken)")
         if analysis.deepest is None:
@@ -430,8 +445,10 @@ class Linearizable:
         # A value that equals nothing can cause a false violation.  It is harmless in a valid history, so check only here.
         if fault := find_unusable_value(analysis.deepest.placed + analysis.deepest.candidates):
             raise fault
-        given = guard_specification(self.specification, operations)
+        given = guard_specification(model, operations)
         judge = analysis.specification or given
+        if isinstance(judge, PlainModel):
+            given = judge
         try:
             explanation = explain(judge, analysis.deepest, analysis.reason, self.places, given=given, whole=whole)
         except Interrupted as stop:
@@ -439,7 +456,7 @@ class Linearizable:
             return self._kp_brief_verdict(replace(analysis, stuck=analysis.deepest.stuck, reason=str(stop)))
 
         def is_linearizable(others: Sequence[Operation]) -> bool:
-            return self._kp_analyse(others, EXPLAINING, expired, fast=fast).status is Status.VALID
+            return _analyse_either(model, others, EXPLAINING, expired, fast=fast).status is Status.VALID
 
         hint = ""
         with keep_violation():
@@ -482,29 +499,6 @@ class Linearizable:
     def _kp_has_user_model_for(self, operation: str) -> bool:
         is_checked = self.functions is None or operation in self.functions
         return is_checked and is_user_written(guard_specification(self.specification))
-
-    def _kp_analyse(
-        self, operations: Sequence[Operation], budget: int | None, expired: Callable[[], bool] | None, *, fast: bool
-    ) -> LinearizabilityAnalysis:
-        if isinstance(self.specification, PlainModel):
-            return analyse_plain(self.specification, operations, budget, partial(analyse, expired=expired, orders=True))
-        return analyse(self.specification, operations, budget, expired, fast=fast)
-
-    def _kp_find_lost_refusal(self, endings: Iterable[Operation | Complete]) -> str | None:
-        """Return the name of an exception of the plain model that a recorded history has as an unknown outcome, or None."""
-        model = self.specification
-        if not isinstance(model, PlainModel) or model.declared is not None:
-            return None
-        names = (model.runner.methods.find_error(one.error or "") for one in endings if one.outcome is Outcome.INFO)
-        return next((name for name in names if name not in (None, "TimeoutError")), None)
-
-    def _kp_describe_unchecked(self, operations: Sequence[Operation]) -> str:
-        """Name an error of a recorded history that may be a refusal, but was not checked as one."""
-        model = self.specification
-        if not isinstance(model, PlainModel) or model.declared is not None:
-            return ""
-        errors = [one.error for one in operations if one.outcome is Outcome.FAIL and not model.evidence_of_failure(one)]
-        return f"; failures such as {render(errors[0])} were not checked, because {model.name} names no such exception" if errors else ""
 
     def _kp_brief_verdict(self, analysis: LinearizabilityAnalysis) -> Verdict:
         """Build a brief verdict for a history that was refuted, but whose explanation was interrupted."""
@@ -556,7 +550,7 @@ class _OnlineMonitor(BatchMonitor):
                     fate = self._witness.complete(operation_of(self._invoked[number], event))
         except MODEL_MISMATCH_ERRORS as error:
             raise add_scenario_advice(self._linearizable, error) from None
-        except TooManyCasesError:
+        except (TooManyCasesError, DivergenceError):
             self._witness.fate = WitnessStatus.LOST
         if fate is not ALIVE and fate is WitnessStatus.REFUTED:
             assert isinstance(event, Complete)
@@ -568,6 +562,9 @@ class _OnlineMonitor(BatchMonitor):
         proof = LinearizabilityAnalysis(Status.INVALID, 0, reason="a limit cut the explanation short", stuck=stuck)
         if self._plain is None:  # the witness of a plain class makes guesses, so it has proved nothing
             self._violation = self._linearizable._kp_brief_verdict(proof)
+        else:
+            with suppress(DivergenceError):
+                self._plain.runner.check_first_answers()
         with keep_violation(lambda: self._plain is None):
             verdict = super().finish()
             self._violation = verdict if verdict.status is Status.INVALID else None
@@ -579,24 +576,27 @@ class _OnlineMonitor(BatchMonitor):
             self._witness.invoke(operation_of(invoke, None))
         self._deferred.clear()
 
-    def _replay_witness(self, model: PlainModel) -> bool:
-        """Return True if the witness's orders also fit the values that were shown late."""
-        try:
-            return all(map(model.accepts, self._witness.list_orders()))
-        except TooManyCasesError:
+    def _confirm_witness(self, model: PlainModel) -> bool:
+        """Return True if a new instance accepts the witness, and no failure casts a doubt on it."""
+        if find_refusal_doubt(model, self._completed.values()):
             return False
+        try:
+            is_accepted = replay_orders(model, self._witness.list_orders())
+        except (TooManyCasesError, DivergenceError):
+            return False
+        if model.runner.references.changed:
+            check_shared_data(model, [operation_of(each, self._completed.get(number)) for number, each in self._invoked.items()])
+        return is_accepted
 
     def finish(self) -> Verdict:
         """Return the verdict on all operations.  Open operations count as `info`."""
-        if self._witness.fate is not ALIVE or not self._invoked or self._linearizable._kp_find_lost_refusal(self._completed.values()):
+        if self._witness.fate is not ALIVE or not self._invoked:
             return super().finish()
         try:
             self._flush_invocations()
             self._witness.finish()
         except MODEL_MISMATCH_ERRORS as error:
             raise add_scenario_advice(self._linearizable, error) from None
-        if self._plain is not None and self._plain.shown and not self._replay_witness(self._plain):
+        if self._plain is not None and not self._confirm_witness(self._plain):
             return super().finish()
-        if self._plain is not None and self._plain.per is not None:
-            check_independence(self._plain, [operation_of(each, self._completed.get(number)) for number, each in self._invoked.items()])
         return Verdict(self._linearizable.name, Status.VALID, EXPLAINED)

@@ -1,25 +1,29 @@
-"""Reach a verdict on a plain class, so that no guess about the class decides it.
+"""Reach a verdict on a plain class, so that neither a guess about the class nor a copy of it decides.
 
-The quick check makes guesses (see `Mode`).  Its `valid` counts only with an order that the class accepts when it is replayed.  Its
-`invalid` counts only if a check without those guesses confirms it.  That check also audits every run, so a faulty model is an error.
+The quick check makes guesses (see `Mode`).  Its `valid` counts only if one new instance gives every recorded answer in the order that was
+found.  Its `invalid` counts only if a check without those guesses confirms it.  That check compares its copies with replayed states.
+If a replay disagrees, everything starts again with fewer shortcuts (see `Shortcut`).
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import replace
-from typing import Any, TypeAlias
+from heapq import merge
+from itertools import accumulate
+from operator import itemgetter
+from typing import TypeAlias
 
-from ..history import FAIL, Operation
-from ..models.plain.choices import Attempt
-from ..models.plain.instances import Copier, Fingerprinter
+from ..history import Operation
 from ..models.plain.model import Mode, OrderSeenError, PlainModel
-from ..models.plain.runs import Run, Snapshot
+from ..models.plain.runs import DivergenceError, Shortcut
 from ..verdict import Status
 from .analysis import LinearizabilityAnalysis
+from .plain_faults import check_independence, check_repeatable, check_shared_data
 from .search import ReplayError
 
-__all__ = ["analyse_plain", "check_independence"]
+__all__ = ["analyse_plain", "replay_orders"]
 
 Analyse: TypeAlias = Callable[[PlainModel, Sequence[Operation], int | None], LinearizabilityAnalysis]
 """A check of operations within a budget, which returns the orders that it has found."""
@@ -28,81 +32,112 @@ _UNSPLIT = 100_000
 """The step budget for checking a refuted history without `per`."""
 
 
+class _CoupledKeysError(Exception):
+    """Each key's order replays on its own instance, but all of them do not on one."""
+
+
 def analyse_plain(model: PlainModel, operations: Sequence[Operation], budget: int | None, analyse: Analyse) -> LinearizabilityAnalysis:
-    """Decide whether a history is linearizable.  Each of the up to three checks has the whole budget.
+    """Decide whether a history is linearizable.  Each of the checks has the whole budget.
 
     Raises:
         SpecificationError: An operation does not fit the class, or the class is faulty.
     """
     operations = [model.runner.methods.mark_refusal(operation) for operation in operations]
-    analysis = _try_mode(model.start(Mode.QUICK), operations, budget, analyse)
-    if analysis is None or analysis.status is Status.INVALID:
-        analysis = _confirm(model, operations, budget, analyse)
-    check_independence(model, operations)
-    if analysis.status is Status.INVALID and model.per is not None:
-        _check_unsplit(model, operations, analysis, analyse)
-    return analysis
+    for shortcut in Shortcut:
+        view = model.start(Mode.VIEW, shortcut)
+        try:
+            analysis = _decide(view, operations, budget, analyse)
+        except _CoupledKeysError:
+            check_independence(model, operations)
+            return analyse_plain(_join_keys(model), operations, budget, analyse)
+        except (DivergenceError, RecursionError) as error:  # comparing two deep fingerprints may recurse too far
+            check_shared_data(model, operations)
+            check_repeatable(model, operations)
+            analysis = LinearizabilityAnalysis(Status.UNKNOWN, 0, reason=f"not decided, because {error}")
+        else:
+            break
+    check_shared_data(model, operations)
+    if analysis.status is not Status.VALID and model.per is not None:
+        check_independence(model, operations)
+        _check_unsplit(view, operations, analysis, analyse)
+    return replace(analysis, specification=view)
 
 
-def _confirm(model: PlainModel, operations: Sequence[Operation], budget: int | None, analyse: Analyse) -> LinearizabilityAnalysis:
+def _decide(view: PlainModel, operations: Sequence[Operation], budget: int | None, analyse: Analyse) -> LinearizabilityAnalysis:
+    analysis = _try_mode(model := view.start(Mode.QUICK), operations, budget, analyse)
+    if analysis is not None and analysis.status is not Status.INVALID:
+        return analysis if analysis.status is Status.VALID else replace(analysis, reason=analysis.reason + _describe_replays(model))
     advice = ""
-    analysis = _try_mode(careful := model.start(Mode.CAREFUL), operations, budget, analyse)
+    analysis = _try_mode(model := view.start(Mode.CAREFUL), operations, budget, analyse)
     if analysis is None:
         advice = f"; {model.name} iterates over a dict, so every order of its keys counts: keep the keys that it lists in a set"
-        analysis = _try_mode(careful := model.start(Mode.EXACT), operations, budget, analyse)
-    unconfirmed = "no order of the operations was found, but the violation is not confirmed"
+        analysis = _try_mode(model := view.start(Mode.EXACT), operations, budget, analyse)
     if analysis is None:
-        problem = "looks up a value that no reply had shown: keep such values in plain dicts or sets"
-        return LinearizabilityAnalysis(Status.UNKNOWN, 0, reason=f"{unconfirmed}, because {model.name} {problem}")
+        raise DivergenceError(f"a new {model.name} refuses the order that was found: keep the values of any_value() in plain dicts or sets")
+    unconfirmed = "no order of the operations was found, but the violation is not confirmed"
     if analysis.status is Status.UNKNOWN:
-        return replace(analysis, reason=f"{unconfirmed}: {analysis.reason}{advice}")
-    if analysis.status is Status.INVALID and careful.omitted:
-        return replace(analysis, status=Status.UNKNOWN, reason=f"{unconfirmed}, because {careful.omitted}")
+        return replace(analysis, reason=f"{unconfirmed}: {analysis.reason}{_describe_replays(model) or advice}")
+    if analysis.status is Status.INVALID and model.omitted:
+        return replace(analysis, status=Status.UNKNOWN, reason=f"{unconfirmed}, because {model.omitted}")
+    if analysis.status is Status.INVALID and analysis.deepest is not None and not model.has_choices:
+        placed = analysis.deepest.placed
+        if not _replay_order(model, placed) or _replay_order(model, [*placed, analysis.deepest.stuck]):
+            raise DivergenceError(f"a new {model.name} does not repeat the answers that refute the history")
     return analysis
+
+
+def _describe_replays(model: PlainModel) -> str:
+    if model.runner.copies:
+        return ""
+    return f"; {model.name} cannot be copied, so its states are reached by replaying their calls: a class with only data is faster"
 
 
 def _try_mode(model: PlainModel, operations: Sequence[Operation], budget: int | None, analyse: Analyse) -> LinearizabilityAnalysis | None:
     """Return the analysis in the model's mode, or None if a guess of that mode was wrong."""
     try:
         analysis = analyse(model, operations, budget)
-        if not all(map(model.accepts, analysis.linearizations)):
-            return None
+        if analysis.status is Status.VALID:
+            if replay_orders(model, analysis.linearizations):
+                return analysis
+            if model.per is not None and all(_replay_order(model, order) for order in analysis.linearizations):
+                raise _CoupledKeysError
     except (OrderSeenError, ReplayError):
         return None
-    return analysis
+    model.runner.check_first_answers()
+    return None if analysis.status is Status.VALID else analysis
 
 
-def check_independence(model: PlainModel, operations: Sequence[Operation]) -> None:
-    """Raise `SpecificationError` if `per` splits a model whose keys depend on each other.
+def _replay_order(model: PlainModel, order: Sequence[Operation]) -> bool:
+    return any(map(model.runner.accepts, model.plan_replay(order, has_choices=model.has_choices)))
 
-    The calls run in the order of their invocations, on one instance and on an instance for each key.  Both must give the same answers.
-    Cost: two runs for each call, without copies.
+
+def replay_orders(model: PlainModel, orders: Sequence[Sequence[Operation]]) -> bool:
+    """Return True if one new instance gives every recorded answer, when the keys' orders are merged.  Cost: one run for each call.
+
+    A call takes effect at the latest invocation so far in its order.  That is inside its interval, so the result respects real time.
     """
-    if model.per is None:
-        return
-    runner = model.runner
-    whole = Copier({}, {}).copy(runner.initial.instance)
-    parts: dict[Hashable, Any] = {}
-    for operation in operations:
-        if operation.outcome is FAIL and not model.evidence_of_failure(operation):
-            continue
-        key, request = model.partition(operation), model.make_request(operation)
-        if key not in parts:
-            parts[key] = Copier({}, {}).copy(runner.initial.instance)
-        label = (operation.function, operation.id)
-        together, alone = (runner.call(each, request, Attempt(label, (), {}, ())) for each in (whole, parts[key]))
-        if _describe_answer(together) != _describe_answer(alone):
-            answers = f"{together.describe_answer()} after the calls with another {model.per}, and {alone.describe_answer()} without them"
-            runner.reject(Snapshot(whole), request, f"{answers}, so its keys are not independent: remove per={model.per!r}")
+    if len(orders) == 1:
+        return _replay_order(model, orders[0])
+    timed = []
+    for order in orders:
+        plans = model.plan_replay(order, has_choices=model.has_choices)
+        if not plans:
+            return False
+        timed.append(zip(accumulate((operation.invoked for operation in order), max), plans[0], strict=True))
+    return model.runner.accepts(step for _, step in merge(*timed, key=itemgetter(0)))
 
 
-def _describe_answer(run: Run) -> Hashable:
-    return type(run.error).__name__, Fingerprinter(is_ordered=False).describe(run.result), tuple(run.attempt.widths)
+def _join_keys(model: PlainModel) -> PlainModel:
+    return PlainModel(model.kind, None, model.declared, shortcut=model.shortcut, raised=model.raised)
 
 
 def _check_unsplit(model: PlainModel, operations: Sequence[Operation], refuted: LinearizabilityAnalysis, analyse: Analyse) -> None:
     """Raise `SpecificationError` if only `per` refutes the history.  By locality, that cannot happen with independent keys."""
-    analysis = _try_mode(PlainModel(model.kind, None, model.declared, Mode.QUICK), operations, _UNSPLIT, analyse)
-    if analysis is not None and analysis.status is Status.VALID and refuted.deepest is not None:
+    if refuted.status is not Status.INVALID or refuted.deepest is None:
+        return
+    analysis = None
+    with suppress(DivergenceError):
+        analysis = _try_mode(_join_keys(model).start(Mode.QUICK), operations, _UNSPLIT, analyse)
+    if analysis is not None and analysis.status is Status.VALID:
         problem = f"gives the system's answer only after calls with another {model.per}: remove per={model.per!r}"
         model.runner.reject(model.runner.initial, model.make_request(refuted.deepest.stuck), problem)

@@ -82,7 +82,8 @@ def suggest_search_hints(specification: Specification) -> str:
     """Suggest the optional methods that could speed up the search for this specification.  Return an empty string if it has them all."""
     if isinstance(specification, PlainModel):
         split = "" if specification.per else "check each key alone with per=, "
-        return f"; it may help to {split}read the whole state more often, use fewer clients, or lose fewer replies"
+        built_in = "a built-in model is much faster if one fits, such as FifoQueue (fifo-queue), Stack or KeyValue"
+        return f"; it may help to {split}read the whole state more often, use fewer clients, or lose fewer replies; {built_in}"
     kind = type(specification.inner if isinstance(specification, Guarded) else specification)
     hints = []
     if getattr(kind, "partition", None) is Specification.partition:

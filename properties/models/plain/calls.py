@@ -1,8 +1,8 @@
 """Bind the calls of a history to the methods of a model, and tell refusals from other failures.
 
 A history has no names for its arguments.  A scenario declares them, and the errors that are refusals.  In a recorded history, an argument
-is a single value, a tuple in the method's order, or a mapping.  A failure there is a refusal if its error is an exception that the model
-names.
+is a single value, a tuple in the method's order, or a mapping.  A failure there is a refusal if its error begins with the name of an
+exception of the model (see `linearizability/plain_refusals.py`).
 """
 
 from __future__ import annotations
@@ -18,11 +18,12 @@ from msgspec.structs import replace
 from ...history import FAIL, Complete, Operation, Value, render
 from ...specification import SpecificationError, UnknownFunctionError
 
-__all__ = ["Declaration", "Methods", "list_subclasses", "locate"]
+__all__ = ["Declaration", "Methods", "list_subclasses", "locate", "name_error", "read_error"]
 
 _Ending = TypeVar("_Ending", Operation, Complete)
 
-_ERROR_NAME = re.compile(r"(?:\w+\.)*(\w+)(?:$|[:(])")
+_ERROR_NAME = re.compile(r"\W*(?:class ')?(?:\w+[./])*([\w-]+)")
+"""The leading name of `Full: no`, `Full 2 letters`, `mail.Full(2)` or `('Full', 2)`, which is EDN's `[:Full 2]`."""
 
 
 class Declaration(NamedTuple):
@@ -52,20 +53,31 @@ def list_subclasses(kinds: Iterable[type]) -> list[type]:
     return found
 
 
+def read_error(ending: Operation | Complete) -> str:
+    """Return the text of a recorded error, which a failure may have as its result."""
+    return str(ending.error or (ending.result if ending.outcome is FAIL and isinstance(ending.result, str) else ""))
+
+
+def name_error(ending: Operation | Complete) -> str | None:
+    """Return the name with which a recorded error begins, or None."""
+    found = _ERROR_NAME.match(read_error(ending))
+    return found[1] if found else None
+
+
 class Methods:
     """The methods of a model's instance.
 
     Args:
         instance: A new instance.
         declared: The scenario's operations, or None for a recorded history.
-        errors: The names of the exception classes in the model's code.
+        errors: The names of the exception classes that are refusals in a recorded history.
     """
 
     def __init__(self, instance: object, declared: Mapping[str, Declaration] | None, errors: Collection[str]) -> None:
         self._instance = instance
         self._name = type(instance).__name__
         self._declared = declared
-        self._errors = errors
+        self.errors = errors
         self._parameters: dict[str, _Parameters] = {}
 
     def inspect(self, function: str) -> _Parameters:
@@ -129,16 +141,12 @@ class Methods:
         """Return a recorded failure with the name of its exception as its result, as in a simulated run, if it is a refusal."""
         if ending.outcome is not FAIL or self._declared is not None:
             return ending
-        return replace(ending, result=self.find_error(ending.error or (ending.result if isinstance(ending.result, str) else "")))
-
-    def find_error(self, text: object) -> str | None:
-        """Return the name of the model's exception with which a recorded error begins, or None."""
-        found = _ERROR_NAME.match(str(text))
-        return found[1] if found and found[1] in self._errors else None
+        name = name_error(ending)
+        return replace(ending, result=name if name in self.errors else None)
 
     def is_refusal(self, function: str, error: BaseException) -> bool:
         """Return True if the operation may refuse with this exception of the model."""
-        allowed = self._errors
+        allowed = self.errors
         if self._declared is not None and function in self._declared:
             allowed = [kind.__name__ for kind in self._declared[function].raises]
         return any(kind.__name__ in allowed for kind in type(error).__mro__)

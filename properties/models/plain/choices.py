@@ -5,7 +5,7 @@ A method runs once for each combination of its choices.  A picked value is a `Pl
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from contextvars import Context, ContextVar
 from itertools import count
@@ -45,6 +45,7 @@ class Attempt:
 
     Attributes:
         widths: The number of options of each choice.
+        picks: The index that each `any_of` has taken, with the option itself if it came from a set.
         created: The values of `any_value`, each with those that it is unlike.
         compared: The pairs of a placeholder and a value that `==` has called different.
         hashed: The placeholders that were used as keys.
@@ -66,6 +67,7 @@ class Attempt:
     ) -> None:
         self.label, self.taken, self.bound, self.path, self.tries_orders = label, taken, bound, path, tries_orders
         self.widths: list[int] = []
+        self.picks: list[tuple[int, object]] = []
         self.created: list[tuple[Placeholder, list[Value]]] = []
         self.compared: list[tuple[Placeholder, Value]] = []
         self.hashed: list[Placeholder] = []
@@ -78,6 +80,16 @@ class Attempt:
         place = len(self.widths)
         self.widths.append(width)
         return self.path[place] if place < len(self.path) else 0
+
+    def pick(self, options: Sequence[Any]) -> int:
+        """Return the index of the option of `any_of`."""
+        return self.choose(len(options))
+
+    def pick_value(self) -> tuple[Placeholder, Value]:
+        """Return an unused placeholder for `any_value`, and the value that it is bound to or else itself."""
+        used = {*self.taken, *(each for each, _ in self.created)}
+        placeholder = next(each for number in count() if (each := Placeholder((*self.label, number))) not in used)
+        return placeholder, resolve(placeholder, self.bound)
 
     def is_below(self, placeholder: Placeholder, other: Value) -> bool:
         """Decide whether a placeholder is smaller than a different value, and remember the decision."""
@@ -163,7 +175,7 @@ class Placeholder:
         raise ValueNeeded(self)
 
     __add__ = __radd__ = __sub__ = __rsub__ = __mul__ = __rmul__ = __mod__ = __floordiv__ = __truediv__ = __neg__ = _kp_demand
-    __int__ = __float__ = __index__ = __len__ = __getitem__ = _kp_demand
+    __int__ = __float__ = __index__ = __len__ = __getitem__ = __conform__ = _kp_demand
 
     @property  # type: ignore[misc]
     def __class__(self) -> type:  # `isinstance` asks for it
@@ -214,9 +226,12 @@ def any_of(options: Iterable[_Option]) -> _Option:
     listed = attempt.list_unordered(options)
     if not listed:
         raise ValueError("any_of() needs at least one option")
-    if isinstance(options, AbstractSet):
-        Context().run(listed.sort, key=render)  # the order of a set depends on the hash seed, and this formatting is not the model's
-    return listed[attempt.choose(len(listed))]
+    is_set = isinstance(options, AbstractSet)
+    if is_set:  # its order depends on the hash seed and on addresses, and this formatting is not the model's
+        Context().run(listed.sort, key=lambda option: render((option, getattr(option, "__dict__", None)), full=True))
+    index = attempt.pick(listed)
+    attempt.picks.append((index, listed[index] if is_set else None))
+    return listed[index]
 
 
 def any_value(*, unlike: Iterable[object] = ()) -> Any:
@@ -234,10 +249,8 @@ def any_value(*, unlike: Iterable[object] = ()) -> Any:
     excluded = attempt.list_unordered(unlike)
     token = CURRENT.set(None)  # the comparisons below are not the model's
     try:
-        used = {*attempt.taken, *(each for each, _ in attempt.created)}
-        placeholder = next(each for number in count() if (each := Placeholder((*attempt.label, number))) not in used)
+        placeholder, value = attempt.pick_value()
         attempt.created.append((placeholder, excluded))
-        value = resolve(placeholder, attempt.bound)
         if value is not placeholder and value in excluded:
             raise ExcludedValue(value)
         return value

@@ -1,26 +1,27 @@
 """Copy and compare the instances of a user's model.
 
 Both keep aliases, so two attributes that share a list still do in a copy.  A class's own `__eq__` is ignored, because it may leave out a
-field.  Containers of scalars take a fast path, which is about ten times faster than `copy.deepcopy`.
+field.  Containers of scalars take a fast path, which is about ten times faster than `copy.deepcopy`.  Neither has to know every type:
+a state that cannot be copied is replayed, and one without a fingerprint equals no other.
 """
 
 from __future__ import annotations
 
 import copy
+import copyreg
 import re
 from collections import Counter, defaultdict, deque
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sized
 from functools import lru_cache
 from itertools import count
-from types import BuiltinFunctionType, FunctionType, ModuleType
+from types import BuiltinFunctionType, CodeType, FunctionType, ModuleType
 from typing import Any
 
 from ...history import Value
-from ...specification import SpecificationError
 from ...values.kinds import SCALARS, is_atomic, is_value
 from .choices import BOUND, CURRENT, Bindings, Placeholder, resolve
 
-__all__ = ["REVERSED", "WATCHED", "CollisionError", "Copier", "Fingerprinter", "UncopyableError", "is_watched_dict"]
+__all__ = ["REVERSED", "WATCHED", "CollisionError", "Fingerprinter", "InstanceCopier", "find_form", "is_watched_dict"]
 
 _is_flat = SCALARS.issuperset
 
@@ -33,14 +34,6 @@ _DICTS = (dict, defaultdict, Counter)
 
 class CollisionError(Exception):
     """Binding a placeholder has made two keys of one container equal."""
-
-
-class UncopyableError(SpecificationError):
-    """An object in the model cannot be copied or compared."""
-
-    def __init__(self, value: object, reason: object) -> None:
-        advice = "keep only data in the model, or give the object __getstate__ and __setstate__"
-        super().__init__(f"a {type(value).__name__} in the model cannot be copied ({reason}): {advice}")
 
 
 def _watch(kind: Any) -> type:
@@ -95,12 +88,7 @@ def is_watched_dict(container: object) -> bool:
 @lru_cache(maxsize=1024)
 def _is_shared(kind: type) -> bool:
     """Return True if copies can share the objects of a type.  A bare `object()` is a sentinel."""
-    return kind in (object, range) or is_atomic(kind) or issubclass(kind, type | FunctionType | BuiltinFunctionType | ModuleType)
-
-
-def _can_share(value: object) -> bool:
-    kind: type = type(value)
-    return is_value(value) or _is_shared(kind)
+    return kind in (object, range) or is_atomic(kind) or issubclass(kind, type | CodeType | FunctionType | BuiltinFunctionType | ModuleType)
 
 
 @lru_cache(maxsize=1024)
@@ -110,20 +98,28 @@ def _is_simple(kind: type) -> bool:
 
 
 def _list_captured(value: object) -> list[Any]:
-    """Return the variables of a closure, or the object of a built-in method."""
+    """Return the variables and the defaults of a function, or the object of a built-in method."""
     if isinstance(value, FunctionType):
-        return [cell.cell_contents for cell in value.__closure__ or ()]
+        return [*(cell.cell_contents for cell in value.__closure__ or ()), *(value.__defaults__ or ())]
     return [value.__self__] if isinstance(value, BuiltinFunctionType) else []
 
 
-class Copier:
+def _is_constant(value: object) -> bool:
+    """Return True unless the object is a function that refers to mutable data."""
+    return all(is_value(each) or _is_shared(type(each)) for each in _list_captured(value))
+
+
+class InstanceCopier:
     """Makes one deep copy, with the values of `bound` in place of placeholders, and with `replacements` for some container types.
+
+    With `shares`, it copies only containers and simple objects, and the original must not be used again.
 
     Attributes:
         items: The number of items in the containers that it has copied.
     """
 
-    def __init__(self, bound: Bindings, replacements: Mapping[type, type]) -> None:
+    def __init__(self, bound: Bindings, replacements: Mapping[type, type], *, shares: bool = False) -> None:
+        self._shares = shares
         self._bound = bound
         self._replacements = replacements
         self._memo: dict[Any, Any] = {BOUND: bound}
@@ -134,7 +130,7 @@ class Copier:
 
         Raises:
             CollisionError: A bound value is already a key of the same container.
-            UncopyableError: The object holds something other than data.
+            Exception: The object holds something other than data.
         """
         kind: Any = type(value)
         if kind in SCALARS:
@@ -149,20 +145,19 @@ class Copier:
         if kind is Placeholder:
             return resolve(value, self._bound)
         if _is_shared(kind):
-            if not all(map(_can_share, _list_captured(value))):
-                raise UncopyableError(value, "it refers to data that copies would share")
+            if not self._shares and not _is_constant(value):
+                raise copy.Error("copies would share the data that a function refers to")
             return value
         if _is_simple(kind):
             new = self._memo[id(value)] = object.__new__(kind)
             vars(new).update({name: self.copy(item) for name, item in vars(value).items()})
             return new
+        if self._shares:
+            return value
         if kind is count:  # it cannot be copied from Python 3.14 on
             return self._memo.setdefault(id(value), count(*map(int, re.findall(r"[^(, ]+(?=[,)])", repr(value)))))
         self.items += len(value) if isinstance(value, Sized) else 1
-        try:
-            return copy.deepcopy(value, self._memo)
-        except (TypeError, copy.Error) as error:
-            raise UncopyableError(value, error) from error
+        return copy.deepcopy(value, self._memo)
 
     def _copy_dict(self, value: dict[Any, Any], kind: type) -> Any:
         self.items += len(value)
@@ -218,7 +213,7 @@ class Fingerprinter:
             self.placeholders[value] = None
             return value  # type: ignore[no-any-return]
         if kind is not tuple and kind is not frozenset:
-            if _is_shared(kind):
+            if _is_shared(kind) and _is_constant(value):
                 return (value.__code__, *filter(is_value, _list_captured(value))) if kind is FunctionType else value
             if id(value) in self._seen:
                 return id, self._seen[id(value)][0]
@@ -229,7 +224,8 @@ class Fingerprinter:
     def _describe_parts(self, value: Any, kind: type, path: Hashable) -> Hashable:
         if kind in _DICTS:
             self.containers.append(value)
-            return self._describe_dict(value, path)
+            factory = value.default_factory if kind is defaultdict else None
+            return self.describe(factory, (path, "default")), self._describe_dict(value, path)
         if kind is set or kind is frozenset:
             self.containers.append(value)
             if _is_flat(map(type, value)):
@@ -239,12 +235,17 @@ class Fingerprinter:
             if _is_flat(map(type, value)):
                 return tuple(value)
             return tuple([self.describe(item, (path, place)) for place, item in enumerate(value)])
-        if _is_simple(kind):
+        if _is_simple(kind) and kind is not FunctionType:
             return frozenset([(name, self.describe(item, (path, name))) for name, item in vars(value).items()])
-        return repr(value) if kind is count else self._describe_pickled(value, path)
+        if isinstance(value, Mapping):
+            self.containers.append(value)
+        was_ordered, self._is_ordered = self._is_ordered, True  # the dicts inside are not watched
+        form = self.describe(_take_apart(value), path)
+        self._is_ordered = was_ordered
+        return form
 
     def _describe_dict(self, value: dict[Any, Any], path: Hashable) -> Hashable:
-        if self._skips_defaults and isinstance(value, defaultdict) and value.default_factory is not None:
+        if self._skips_defaults and value and isinstance(value, defaultdict) and value.default_factory is not None:
             default = self._describe_apart(value.default_factory())
             value = {key: item for key, item in value.items() if self._describe_apart(item) != default}
         build: Callable[[Any], Hashable] = tuple if self._is_ordered else frozenset
@@ -257,19 +258,27 @@ class Fingerprinter:
     def _describe_apart(self, value: Value) -> Hashable:
         return Fingerprinter(is_ordered=False, skips_defaults=True).describe(value)
 
-    def _describe_pickled(self, value: Any, path: Hashable) -> Hashable:
-        """Describe an object by what `copy` would take from it.  The dicts inside are not watched, so their order always counts."""
-        if isinstance(value, Mapping):
-            self.containers.append(value)
-        try:
-            reduced = value.__reduce_ex__(4)
-        except TypeError as error:
-            raise UncopyableError(value, error) from error
-        if isinstance(reduced, str):
-            return reduced
-        parts = [list(part) if isinstance(part, Iterator) else part for part in reduced[1:]]
-        was_ordered, self._is_ordered = self._is_ordered, True
-        try:
-            return self.describe(parts, path)
-        finally:
-            self._is_ordered = was_ordered
+
+def _take_apart(value: Any) -> object:
+    """Return the parts of an object, for most types as `pickle` would take them.  Raise an exception if they are hidden."""
+    kind = type(value)
+    if isinstance(value, FunctionType | BuiltinFunctionType):
+        return [value.__qualname__, getattr(value, "__code__", None), *_list_captured(value)]
+    if kind is count:
+        return repr(value)
+    if kind.__module__ == "_thread" and repr(value).startswith("<unlocked "):  # a free lock has no state
+        return None
+    reduced = copyreg.dispatch_table[kind](value) if kind in copyreg.dispatch_table else value.__reduce_ex__(4)
+    if isinstance(reduced, str):  # a global, or a function with a cache
+        return [reduced, getattr(value, "__wrapped__", None)]
+    return [list(part) if isinstance(part, Iterator) else part for part in reduced[1:]]
+
+
+def find_form(value: object, *, is_ordered: bool, skips_defaults: bool = False) -> Hashable:
+    """Return the fingerprint of an object in a tuple, or None if a part is hidden or nested too deeply."""
+    try:
+        return (Fingerprinter(is_ordered=is_ordered, skips_defaults=skips_defaults).describe(value),)
+    except MemoryError:
+        raise
+    except Exception:  # noqa: BLE001  # user code may raise anything
+        return None

@@ -1,20 +1,21 @@
 """The `Specification` of a plain class.  Its state is the set of the instances that fit the calls so far.
 
-A step runs the call's method on a copy of each instance, once for each combination of its choices, and keeps the runs that give the
+A step runs the call's method in each of those states, once for each combination of its choices, and keeps the runs that give the
 recorded answer.  A placeholder in a result is bound to the recorded value, and the method then runs again with that value.
 
 A lookup such as `order in self.orders` cannot tell that a placeholder may equal the key.  So the step also runs the method with the
 two equal.  If that changes the outcome, both cases are kept, and the other one remembers that the values differ.  A quick step tries
 only the arguments.  A careful step also tries the keys that the instance's dicts and sets miss, and every stored value for other
-containers.  `accepts` tries the values that later calls show.
+containers.
 
-Cost: a copy of the instance and a run of the method for each step, times the choices and the placeholders.  The evidence is that of
+Cost: a copy or a replay of the instance and a run of the method for each step, times the choices and the placeholders.  The evidence is that of
 `Linearizable`, with the model's state and answer.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from enum import Enum, auto
 from functools import cached_property
 from itertools import chain
@@ -25,10 +26,11 @@ from ...history import FAIL, OK, Operation, Value
 from ...specification import Call, Refusal, Specification, SpecificationError, State, call_of
 from ...values.kinds import is_value
 from .calls import Declaration
-from .choices import Bindings, ExcludedValue, Placeholder, ValueNeeded, resolve
-from .instances import CollisionError, Copier, Fingerprinter, is_watched_dict
+from .choices import Attempt, Bindings, ExcludedValue, Placeholder, ValueNeeded, resolve
+from .instances import CollisionError, Fingerprinter, is_watched_dict
+from .replays import Request, Snapshot, Step, plan_replay
 from .results import list_leaves, match_result, measure_distance
-from .runs import MOST_RUNS, Request, Run, Runner, Snapshot
+from .runs import MOST_RUNS, DivergenceError, Run, Runner, Shortcut
 
 __all__ = ["RUN_STEPS", "Mode", "OrderSeenError", "PlainModel", "is_model_line", "is_plain_class"]
 
@@ -86,16 +88,13 @@ class Possibilities:
 
     @cached_property
     def _key(self) -> frozenset[Hashable]:
-        return frozenset([each.exact_key if self._is_ordered else each.unordered_key for each in self.snapshots])
+        return frozenset([each.make_key(is_ordered=self._is_ordered) for each in self.snapshots])
 
     def __hash__(self) -> int:
         return hash(self._key)
 
     def __eq__(self, other: object) -> bool:
         return self is other or (isinstance(other, Possibilities) and self._key == other._key)
-
-    def __repr__(self) -> str:
-        return _join_alternatives(map(repr, self.snapshots))
 
 
 def _join_alternatives(texts: Iterable[str]) -> str:
@@ -123,27 +122,35 @@ class PlainModel(Specification):
         per: The argument that names an independent key.
         declared: The scenario's operations, or None for a recorded history.
         mode: See `Mode`.
+        shortcut: See `Shortcut`.
+        raised: The names of further exceptions that the class was seen to raise, and that a recorded history has as errors.
 
     Attributes:
         omitted: Why an order that the model has refused may be possible, or an empty string.
-        shown: The pairs of a stored placeholder and a value that a later call has bound it to.
+        has_choices: Whether a method has called `any_of` or `any_value`.
     """
 
     def __init__(
-        self, kind: type, per: str | None = None, declared: Mapping[str, Declaration] | None = None, mode: Mode = Mode.VIEW
+        self,
+        kind: type,
+        per: str | None = None,
+        declared: Mapping[str, Declaration] | None = None,
+        mode: Mode = Mode.VIEW,
+        shortcut: Shortcut = Shortcut.COPY,
+        raised: Collection[str] = (),
     ) -> None:
         self.kind, self.per, self.declared, self.mode = kind, per, declared, mode
         self._is_careful = mode in (Mode.CAREFUL, Mode.EXACT)
         self.omitted = ""
-        self.shown: dict[tuple[Placeholder, Value], None] = {}
-        self._suspected: list[tuple[Placeholder, Value]] = []
+        self.shortcut, self.raised = shortcut, raised
+        self.has_choices = False
 
     def __repr__(self) -> str:
         return self.name
 
-    def start(self, mode: Mode) -> PlainModel:
+    def start(self, mode: Mode, shortcut: Shortcut | None = None) -> PlainModel:
         """Return a new object for one check."""
-        return PlainModel(self.kind, self.per, self.declared, mode)
+        return PlainModel(self.kind, self.per, self.declared, mode, shortcut or self.shortcut, self.raised)
 
     def count_steps(self) -> int:
         """Return the cost of the runs so far, in search steps."""
@@ -156,7 +163,9 @@ class PlainModel(Specification):
     @cached_property
     def runner(self) -> Runner:
         """The runner of the class's methods."""
-        return Runner(self.kind, self.declared, is_careful=self._is_careful)
+        runner = Runner(self.kind, self.declared, self.shortcut, is_careful=self._is_careful)
+        runner.references.errors.update(self.raised)
+        return runner
 
     @property
     def name(self) -> str:
@@ -209,28 +218,34 @@ class PlainModel(Specification):
         refused: list[Run] = []
         for snapshot in _list_snapshots(state):
             self._follow(snapshot, request, call, following, refused)
+        if not runner.copies:  # a view keeps the refused run, whose result may be a part of its instance
+            runner.release(following, refused[-1] if refused and self.mode is not Mode.VIEW else None)
         if not following:
             return _Mismatch(f"{self.name}.{call.function}", refused)
         if len(following) > 1:
             keeps_order = self.reducer(()) is None
-            following = [*{each.exact_key if keeps_order else each.unordered_key: each for each in following}.values()]
+            following = [*{each.make_key(is_ordered=keeps_order): each for each in following}.values()]
         return Possibilities(following)
 
-    def accepts(self, order: Sequence[Operation]) -> bool:
-        """Replay an order.  If it shows the value of a stored placeholder, repeat it, because the earlier calls must fit that value too."""
-        self.shown = {}
-        try:
-            while True:
-                state = self.initial
-                for operation in order:
-                    state = self.step(state, call_of(operation))
-                    if isinstance(state, Refusal):
-                        return False
-                if len(self.shown) == len(self._suspected):
-                    return True
-                self._suspected = list(self.shown)
-        finally:
-            self._suspected = []
+    def plan_replay(self, order: Sequence[Operation], *, has_choices: bool) -> list[list[tuple[Step, Attempt | None]]]:
+        """Return the ways to replay an order, each with a step for every operation.  Only a class with choices must be run for that."""
+        calls = [call_of(operation) for operation in order]
+        ends: Sequence[Step | None] = [None]
+        if has_choices:
+            state = self.initial
+            for call in calls:
+                state = self.step(state, call)
+                if isinstance(state, Refusal):
+                    return []
+            ends = [snapshot.step for snapshot in _list_snapshots(state)[:_MOST_QUICK]]
+        plans = []
+        for end in ends:
+            known = {id(step.call): (step, attempt) for step, attempt in plan_replay(end, {})}
+            plans.append([known.get(id(call)) or self._plan_without_choices(call) for call in calls])
+        return plans
+
+    def _plan_without_choices(self, call: Call) -> tuple[Step, None]:
+        return Step(None, self.make_request(call), call, None, is_refusal=call.outcome is FAIL), None
 
     def _follow(self, snapshot: Snapshot, request: Request, call: Call, following: list[Snapshot], refused: list[Run]) -> None:
         """Add the successors of one snapshot to `following`, and the runs that give another answer to `refused`."""
@@ -246,7 +261,6 @@ class PlainModel(Specification):
                 for run in self._run_bound(snapshot, request, bound):
                     if (kept := self._judge_run(snapshot, request, call, run, waiting)) is not None:
                         following.append(kept)
-                        self.shown.update(dict.fromkeys(pair for pair in bound.items() if pair[0] in snapshot.placeholders))
                     elif not bound or isinstance(run.error, ExcludedValue):
                         refused.append(run)
 
@@ -260,12 +274,19 @@ class PlainModel(Specification):
         except CollisionError:
             self.omitted = "a value that no reply has shown may equal another key of the model: give any_value() `unlike`"
             return []
+        except DivergenceError:
+            if self.mode is not Mode.VIEW or not self.runner.copies:
+                raise
+            self.runner.copies = False  # a view reaches no verdict, so it need not start again
+            return self._run_bound(snapshot, request, bound)
         for run in runs:
             if run.attempt.has_seen_order and self.mode is Mode.CAREFUL:
                 raise OrderSeenError
             if isinstance(run.error, Exception | SystemExit) and not run.is_refusal:
                 problem = f"{run.describe_answer()}{run.place}{f': {run.error!s:.200}' if str(run.error) else ''}"
-                if not bound and self.mode is not Mode.VIEW:
+                # A recorded history declares no exceptions, so one that only a wrong order causes is no fault.
+                if not bound and (self._is_careful or (self.mode is Mode.QUICK and self.declared is not None)):
+                    self.runner.run_all(snapshot, request, bound, audits=True)  # the copy may be to blame
                     self.runner.reject(snapshot, request, f"{problem}.  {self._advise_on(run.error)}", "")
                 self.omitted = f"{self.name}.{request.function} {problem}"
         return runs
@@ -273,9 +294,12 @@ class PlainModel(Specification):
     def _advise_on(self, error: BaseException) -> str:
         """Return the advice for an exception of a method that is not a refusal."""
         declare = "raise it by its name in the model" if self.declared is None else "add it to the operation's raises="
+        advice = f"If the system may refuse with this exception, {declare}"
         if type(error).__module__ == "builtins":
-            return f"Handle this case in the model, and answer as the system should.  If the system refuses with this exception, {declare}"
-        return f"If the system may refuse with this exception, {declare}"
+            advice = f"Handle this case in the model, and answer as the system should.  {advice}"
+        if self.declared is None:
+            advice += ".  If a Recorder has converted an argument, such as an enum or a dataclass, give it keep_types=True"
+        return advice
 
     def _judge_run(self, snapshot: Snapshot, request: Request, call: Call, run: Run, waiting: list[Iterator[Bindings]]) -> Snapshot | None:
         """Return the snapshot after a run that gives the call's answer.  Add the other bindings to try to `waiting`."""
@@ -287,27 +311,28 @@ class PlainModel(Specification):
             values = [leaf for leaf in list_leaves((call.argument, call.result)) if leaf is not None]
             waiting.append(iter([{**bound, run.error.args[0]: value} for value in values]))
             return None
-        fits = run.error is None or run.is_refusal
         if run.error is None and call.outcome is OK:
-            matches = match_result(run.result, call.result, bound, is_loose=attempt.has_sorted)
+            matches = self.runner.match(run, call, bound, is_loose=attempt.has_sorted)
             first = next(matches, None)
             if first is not None and len(first) > len(bound):
                 waiting.append(chain([first], matches))
                 return None
             if attempt.has_sorted:
-                first = next(match_result(run.result, call.result, bound), None)
+                first = next(self.runner.match(run, call, bound), None)
             fits = first is not None
-        elif call.known:
-            fits = run.is_refusal and call.outcome is FAIL and self._is_same_refusal(call, run)
-        if not snapshot.placeholders and not attempt.created:
-            return (snapshot if run.is_refusal else Snapshot(run.instance)) if fits else None
+        else:
+            fits = self.runner.is_answer(run, call)
+        if not snapshot.placeholders and not attempt.created and not attempt.picks:
+            if not fits or run.is_refusal:
+                return snapshot if fits else None
+            return Snapshot(run.instance, Step(snapshot.step, request, call, None, is_refusal=False))
+        self.has_choices = True
         unequal = [pair for pair in self._list_suspects(snapshot, request, run) if self._does_matter(snapshot, request, run, *pair)]
         waiting.append(iter([{**bound, placeholder: value} for placeholder, value in unequal]))
-        return _take_snapshot(snapshot, run, unequal) if fits else None
-
-    def _is_same_refusal(self, call: Call, run: Run) -> bool:
-        """Compare the exceptions.  A view of a recorded history does not have the name of the system's exception."""
-        return run.error is not None and (call.result is None or self.runner.methods.is_same_refusal(call.function, call.result, run.error))
+        if not fits:
+            return None
+        instance = self.runner.restore(snapshot, bound) if run.is_refusal else run.instance
+        return _take_snapshot(snapshot, instance, Step(snapshot.step, request, call, attempt, is_refusal=run.is_refusal), attempt, unequal)
 
     def _list_suspects(self, snapshot: Snapshot, request: Request, run: Run) -> list[tuple[Placeholder, Value]]:
         """Return the pairs of a placeholder and a value that the run may have wrongly treated as different."""
@@ -317,9 +342,11 @@ class PlainModel(Specification):
         missed = [leaf for leaf in list_leaves(tuple(attempt.missed)) if is_value(leaf)]
         pairs = [(each, value) for each in old for value in (*arguments, *list_leaves(arguments), *missed, *bound.values())]
         pairs += [(each, value) for each, value in attempt.compared if type(value) is Placeholder or is_value(value)]
-        pairs += [pair for pair in self._suspected if pair[0] in old or any(pair[0] == each for each, _ in attempt.created)]
-        if self._is_careful:
-            pairs += _pair_with_stored(snapshot, run)
+        if self._is_careful and (old or any(each not in bound for each, _ in attempt.created)):
+            try:
+                pairs += _pair_with_stored(self.runner.restore(snapshot, bound), run)
+            except (TypeError, RecursionError):
+                self.omitted = f"{self.name} may keep a value that no reply has shown in an object that cannot be inspected"
         excluded = {each: set(values) for each, values in attempt.created if each not in bound}
         suspects = []
         for each, value in dict.fromkeys(pairs):
@@ -336,7 +363,8 @@ class PlainModel(Specification):
             other = self.runner.run(snapshot, request, bound, run.attempt.path, {})
             if other.error is not None and not other.is_refusal:
                 return isinstance(other.error, ValueNeeded)
-            return other.attempt.widths != run.attempt.widths or other.summarize({}) != run.summarize(bound)
+            outcome = other.summarize()
+            return other.attempt.widths != run.attempt.widths or outcome[1] is None or outcome != run.summarize(bound)
         except (CollisionError, IndexError):
             return True
 
@@ -352,7 +380,8 @@ class PlainModel(Specification):
         runner.limit = runner.count + MOST_RUNS
         runs = [run for snapshot in _list_snapshots(state)[:_SHOWN] for run in runner.run_all(snapshot, request, {}, audits=True)]
         answers = _join_alternatives(run.describe_answer() + run.place for run in runs)
-        lines = [f"{_STATE_LABEL}{state!r}", f"{_ANSWER_LABEL}{self.name}.{call.function} {answers}"]
+        states = _join_alternatives(map(runner.format_state, _list_snapshots(state)))
+        lines = [f"{_STATE_LABEL}{states}", f"{_ANSWER_LABEL}{self.name}.{call.function} {answers}"]
         results = [run.result for run in runs if run.error is None and call.outcome is OK]
         if any(next(match_result(each, call.result, {}), None) is None and _fits_unordered(each, call.result) for each in results):
             lines.append("(the same items in another order: if any order is right, let the model return a set)")
@@ -368,11 +397,11 @@ def _list_snapshots(state: State) -> Sequence[Snapshot]:
     return state.snapshots
 
 
-def _pair_with_stored(snapshot: Snapshot, run: Run) -> list[tuple[Placeholder, Value]]:
+def _pair_with_stored(before: object, run: Run) -> list[tuple[Placeholder, Value]]:
     """Pair each placeholder that the run may have used in an unwatched lookup with every value in the instance."""
     attempt = run.attempt
     fingerprinter = Fingerprinter(is_ordered=False)
-    form = fingerprinter.describe([Copier(attempt.bound, {}).copy(snapshot.instance), run.instance])
+    form = fingerprinter.describe([before, run.instance])
     # Sets count as unwatched, because other sets read their items directly.
     unwatched = [each for each in fingerprinter.containers if attempt.has_listed_keys or not is_watched_dict(each)]
     keys = [*attempt.hashed, *(leaf for container in unwatched for leaf in list_leaves(frozenset(container)))]
@@ -401,18 +430,21 @@ def _contradicts(snapshot: Snapshot, bound: Bindings) -> bool:
     return False
 
 
-def _take_snapshot(before: Snapshot, run: Run, unequal: Iterable[tuple[Placeholder, Value]]) -> Snapshot:
-    """Return the snapshot after a run, with what is known about the placeholders that remain."""
-    bound = run.attempt.bound
-    if not before.placeholders and all(each in bound for each, _ in run.attempt.created):
-        return before if run.is_refusal else Snapshot(run.instance)
-    instance = Copier(bound, {}).copy(before.instance) if run.is_refusal else run.instance
-    fingerprinter = Fingerprinter(is_ordered=False)
-    fingerprinter.describe(instance)
-    remaining = fingerprinter.placeholders
+def _take_snapshot(
+    before: Snapshot, instance: object, step: Step, attempt: Attempt, unequal: Iterable[tuple[Placeholder, Value]]
+) -> Snapshot:
+    """Return the snapshot after a step, with what is known about the placeholders that remain."""
+    bound = attempt.bound
+    remaining = dict.fromkeys(each for each in (*before.placeholders, *(each for each, _ in attempt.created)) if each not in bound)
+    if not remaining:
+        return Snapshot(instance, step)
+    with suppress(TypeError, RecursionError):  # an instance without a fingerprint may hold them all
+        fingerprinter = Fingerprinter(is_ordered=False)
+        fingerprinter.describe(instance)
+        remaining = fingerprinter.placeholders
     gone = [each for each in (*before.placeholders, *bound) if each not in remaining]
     known: dict[Value, frozenset[Value]] = dict.fromkeys(remaining, frozenset())
-    for placeholder, values in chain(before.unequal, run.attempt.created, ((each, [value]) for each, value in unequal)):
+    for placeholder, values in chain(before.unequal, attempt.created, ((each, [value]) for each, value in unequal)):
         value, excluded = resolve(placeholder, bound), frozenset(values)
         if value in known:
             known[value] |= excluded
@@ -420,6 +452,6 @@ def _take_snapshot(before: Snapshot, run: Run, unequal: Iterable[tuple[Placehold
             if other in excluded:
                 known[other] |= {value}
     differing = frozenset((each, known[each].difference(gone)) for each in remaining)
-    smaller = [(low, high) for low, high in run.attempt.smaller if low not in gone and high not in gone]
+    smaller = [(low, high) for low, high in attempt.smaller if low not in gone and high not in gone]
     open_pairs = frozenset(pair for pair in smaller if any(each in remaining for each in pair))
-    return Snapshot(instance, tuple(sorted(remaining, key=repr)), differing, open_pairs)
+    return Snapshot(instance, step, tuple(sorted(remaining, key=repr)), differing, open_pairs)

@@ -1,107 +1,130 @@
-"""Find the objects that the code of a model names: its exception classes, and the data that all its instances share."""
+"""Find the objects that the code of a model names: its exception classes, and the containers that all its instances share."""
 
 from __future__ import annotations
 
 import builtins
 import inspect
+import os
 import sys
 from collections import deque
-from collections.abc import Callable, Hashable, Iterator
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from copy import copy
-from functools import partial
 from types import CodeType, FunctionType, ModuleType
+from typing import Any
+from weakref import WeakKeyDictionary
 
 from .calls import list_subclasses
-from .instances import Fingerprinter
 
-__all__ = ["References"]
+__all__ = ["References", "is_installed", "is_standard"]
 
-_SIMPLE = (int, float, str, type(None), dict, list, set, deque)
+_CHANGED: WeakKeyDictionary[type, dict[str, tuple[Any, Any]]] = WeakKeyDictionary()
+"""By class and name, each shared container that a method has changed, with its first items.  A change outlasts its check."""
+
+
+def is_standard(path: str) -> bool:
+    """Return True for a file of the standard library.  A user's module may have the name of a standard one."""
+    return path.startswith(("<frozen", os.path.dirname(os.__file__) + os.sep)) and "-packages" not in path  # noqa: PTH120
+
+
+def is_installed(value: type | FunctionType) -> bool:
+    """Return True for a class or a function of Python, Killpoint or another installed package."""
+    path = _find_file(value)
+    return is_standard(path) or "-packages" in path or str(value.__module__).startswith("killpoint.")
 
 
 class References:
-    """The objects that a class names in its body and its methods, or in the functions and classes of its module that they use.
+    """The objects that a class names in its body and its methods, or in the user's functions and classes that they use.
 
     Attributes:
-        errors: The names of the exception classes among them, and of the subclasses of the user's.
+        errors: The names of the exception classes that the modules of the class name, and of the subclasses of the user's.
+        changed: The shared containers that a method has changed.  A cache is harmless, so they only aim `check_repeatable`.
     """
 
     def __init__(self, kind: type) -> None:
         self.errors: set[str] = set()
-        self._modules = {base.__module__ for base in kind.__mro__} - sys.stdlib_module_names
+        self.changed = _CHANGED.setdefault(kind, {})
+        self._modules = {base.__module__ for base in kind.__mro__ if not is_standard(_find_file(base))}
         self._visited: set[object] = set()
-        self._readers: dict[str, Callable[[], object]] = {}
-        self._visit(kind.__name__, lambda: kind)
-        self._simple = {name: read for name, read in self._readers.items() if isinstance(read(), _SIMPLE)}
-        self._copies: dict[str, object] = {}
+        self._shared: dict[str, Any] = {}
+        self._visit(kind.__name__, kind, is_own=True)
 
-    def _visit(self, name: str, read: Callable[[], object]) -> None:
-        value = read()
-        value = getattr(value, "__func__", value) if isinstance(value, staticmethod | classmethod) else value
+    def _visit(self, name: str, value: Any, *, is_own: bool) -> None:
+        value = value.__func__ if isinstance(value, staticmethod | classmethod) else value
         value = value.fget if isinstance(value, property) else value
-        if isinstance(value, type) and issubclass(value, BaseException):
-            self._add_error(value)
-        elif isinstance(value, type | FunctionType):
+        if isinstance(value, dict | list | set | deque):
+            self._shared[name] = value
+        elif isinstance(value, type) and issubclass(value, BaseException):
+            if is_own and value not in (Exception, BaseException):
+                self.errors.update(each.__name__ for each in ([value] if value.__module__ == "builtins" else list_subclasses([value])))
+        elif isinstance(value, type | FunctionType) and value not in self._visited:
+            self._visited.add(value)
             value = value if isinstance(value, type) else inspect.unwrap(value)
-            if value.__module__ in self._modules and value not in self._visited:
-                self._visited.add(value)
+            is_own = value.__module__ in self._modules
+            if is_own or not is_installed(value):
                 for inner in _list_attributes(value) if isinstance(value, type) else _list_variables(value):
-                    self._visit(*inner)
-        elif not callable(value) and not isinstance(value, ModuleType):
-            self._readers[name] = read
+                    self._visit(*inner, is_own=is_own)
 
-    def _add_error(self, kind: type) -> None:
-        if kind.__module__ != "builtins":
-            self.errors.update(each.__name__ for each in list_subclasses([kind]))
-        elif kind not in (Exception, BaseException):
-            self.errors.add(kind.__name__)
+    @contextmanager
+    def note_changes(self) -> Iterator[None]:
+        """Add the shared containers that the block changes to `changed`."""
+        before = {name: copy(container) for name, container in self._shared.items() if name not in self.changed}
+        try:
+            yield
+        finally:
+            for name, items in before.items():
+                with suppress(Exception):  # the items may be arrays
+                    if self._shared[name] != items:
+                        self.changed[name] = self._shared[name], items
 
-    def find_change(self) -> str | None:
-        """Return the name of a shared scalar or container that has changed since the last call.  This is cheap, but shallow."""
-        changed = None
-        for name, read in self._simple.items():
-            value, known = read(), self._copies.get(name)
-            if value is not known and value != known:
-                changed, self._copies[name] = name, copy(value)
-        return changed
-
-    def describe_shared(self) -> dict[str, Hashable]:
-        """Return the fingerprints of the shared data, by name."""
-        described = {}
-        for name, read in self._readers.items():
-            with suppress(Exception):  # a lock or a file has none
-                described[name] = Fingerprinter(is_ordered=True).describe(read())
-        return described
-
-
-def _list_attributes(kind: type) -> Iterator[tuple[str, Callable[[], object]]]:
-    for base in kind.__mro__[:-1]:
-        for name, value in vars(base).items():
-            if isinstance(value, FunctionType):  # `super()` reaches the overridden ones too
-                yield name, partial(vars(base).get, name)
-            elif not name.startswith("__"):
-                yield (
-                    f"{kind.__name__}.{name}",
-                    partial(getattr if isinstance(value, _SIMPLE) else inspect.getattr_static, kind, name, None),
-                )
+    @contextmanager
+    def undo_changes(self) -> Iterator[None]:
+        """Give the changed containers their first items during the block."""
+        present = [(container, copy(container)) for container, _ in self.changed.values()]
+        try:
+            for container, items in self.changed.values():
+                _refill(container, items)
+            yield
+        finally:
+            for container, items in present:
+                _refill(container, items)
 
 
-def _list_variables(function: FunctionType) -> Iterator[tuple[str, Callable[[], object]]]:
-    """Yield the name and the reader of each global, free variable and default argument, and of the exceptions in modules."""
+def _refill(container: Any, items: Any) -> None:
+    container.clear()
+    (container.update if isinstance(container, dict | set) else container.extend)(items)
+
+
+def _find_file(value: Any) -> str:
+    if isinstance(value, FunctionType):
+        return value.__code__.co_filename
+    module = sys.modules.get(value.__module__)
+    is_listed = getattr(module, value.__name__, None) is value
+    return str(getattr(module, "__file__", "<frozen")) if is_listed and value.__module__ != "__main__" else ""
+
+
+def _list_attributes(kind: type) -> Iterator[tuple[str, object]]:
+    for base in kind.__mro__[:-1]:  # `super()` reaches the overridden methods too
+        for name, value in list(vars(base).items()):
+            if isinstance(value, FunctionType) or not name.endswith("_"):
+                yield f"{base.__name__}.{name}", value
+
+
+def _list_variables(function: object) -> Iterator[tuple[str, object]]:
+    """Yield the name and the value of each global, free variable and default argument, and of the attributes of modules."""
+    if not isinstance(function, FunctionType):
+        return
     names = dict.fromkeys(_list_names(function.__code__))
     for name in names:
-        namespace = function.__globals__ if name in function.__globals__ else vars(builtins)
-        if name in namespace:
-            yield name, partial(namespace.get, name)
-        if isinstance(module := namespace.get(name), ModuleType):
-            yield from ((each, partial(getattr, module, each)) for each in names if isinstance(vars(module).get(each), type))
+        value = function.__globals__.get(name, vars(builtins).get(name))
+        yield name, value
+        if isinstance(value, ModuleType):
+            yield from ((f"{name}.{each}", vars(value).get(each)) for each in names)
     for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
         with suppress(ValueError):  # the variable is not assigned
-            cell.cell_contents  # noqa: B018
-            yield name, partial(getattr, cell, "cell_contents")
-    if function.__defaults__:
-        yield f"a default argument of {function.__name__}", partial(getattr, function, "__defaults__")
+            yield name, cell.cell_contents
+    for number, default in enumerate(function.__defaults__ or (), 1):
+        yield f"default argument {number} of {function.__qualname__}", default
 
 
 def _list_names(code: CodeType) -> Iterator[str]:

@@ -40,6 +40,8 @@ def match_result(expected: Any, recorded: Value, bound: Bindings, *, is_loose: b
     elif kind in SCALARS:
         if expected == recorded:
             yield bound
+    elif kind.__module__ == "numpy" and hasattr(expected, "tolist"):  # as `Recorder` converts it
+        yield from match_result(expected.tolist(), recorded, bound, is_loose=is_loose)
     elif isinstance(expected, Mapping):
         yield from _match_mapping(expected, recorded, bound, is_loose)
     elif isinstance(expected, list | tuple | deque | AbstractSet | ValuesView):
@@ -50,10 +52,17 @@ def match_result(expected: Any, recorded: Value, bound: Bindings, *, is_loose: b
                 yield bound
             else:
                 yield from _match_pairs(zip(expected, recorded, strict=True), bound, is_loose)
-    elif not is_atomic(kind) and (names := list_fields(kind)) is not None:
+    elif not is_atomic(kind) and (names := _list_record_fields(kind)) is not None:
         yield from _match_record({name: getattr(expected, name) for name in names}, kind, recorded, bound, is_loose)
     elif expected == recorded or (expected.value if isinstance(expected, Enum) else str(expected)) == recorded:
         yield bound
+
+
+def _list_record_fields(kind: Any) -> tuple[str, ...] | None:
+    """Return the names of the fields of a record, an attrs class or a pydantic model, or None."""
+    if hasattr(kind, "__attrs_attrs__"):
+        return tuple(field.name for field in kind.__attrs_attrs__)
+    return tuple(kind.model_fields) if hasattr(kind, "model_dump") else list_fields(kind)
 
 
 def _match_record(fields: dict[str, Any], kind: type, recorded: Value, bound: Bindings, is_loose: bool) -> Iterator[Bindings]:

@@ -1,8 +1,8 @@
-"""Run the methods of a model on copies of its instances, and detect a faulty model.
+"""Run the methods of a model in given states, and detect a faulty model.
 
-Every run is checked for an undeclared exception, a change before a refusal, and a shallow change of shared data.  An **audit** also
-watches the calls of clocks and random sources, compares all shared data, and repeats the run with its sets reversed.  The first runs of
-each method are audited, then a sample, and all runs that confirm a violation.
+Every run is checked for a change before a refusal.  An **audit** also watches the calls of clocks and random sources, repeats the run
+with its sets reversed, and compares a copy's answer with that of a replayed state.  The first runs of each method are audited, then a
+sample, and all runs on copies that confirm a violation.
 """
 
 from __future__ import annotations
@@ -13,23 +13,34 @@ import inspect
 import sys
 import traceback
 from collections import Counter
-from collections.abc import Callable, Hashable, ItemsView, Iterator, KeysView, Mapping, ValuesView
-from functools import cached_property, partial
+from collections.abc import Callable, Hashable, ItemsView, Iterable, Iterator, KeysView, Mapping, ValuesView
+from contextlib import suppress
+from enum import Enum, auto
+from functools import partial
 from random import Random
 from types import FrameType, ModuleType
-from typing import Any, NamedTuple, NoReturn
+from typing import Any, NoReturn
 
-from ...history import Value, render
-from ...specification import SpecificationError
+from ...history import FAIL, OK, render
+from ...specification import Call, SpecificationError
 from ...values.kinds import SCALARS
 from .calls import Declaration, Methods, locate
-from .choices import CURRENT, Attempt, Bindings, ExcludedValue, Placeholder, ValueNeeded
-from .instances import REVERSED, WATCHED, Copier, Fingerprinter, UncopyableError
-from .references import References
+from .choices import CURRENT, Attempt, Bindings, ExcludedValue, Placeholder, ValueNeeded, resolve
+from .instances import REVERSED, WATCHED, CollisionError, InstanceCopier, find_form
+from .references import References, is_installed, is_standard
+from .replays import Request, Snapshot, Step, plan_replay
+from .results import match_result
 
-__all__ = ["Request", "Run", "Runner", "Snapshot", "TooManyCasesError"]
+__all__ = ["DivergenceError", "Run", "Runner", "Shortcut", "TooManyCasesError"]
 
 FIRST_AUDITS, AUDIT_INTERVAL = 3, 128
+"""Most faults show in a method's first runs.  An audit costs about ten runs, so the sample adds under a tenth."""
+
+_REPLAYED_PER_AUDIT = 100
+"""The calls that each audit may replay, which about doubles its cost.  Audits save them up for a longer replay."""
+
+_ITEMS_PER_CALL = 8
+"""The items that could be copied in the time of one replayed call."""
 
 MOST_RUNS = 20_000
 """The most runs of a method for one step of the model.  They take about a second."""
@@ -52,53 +63,28 @@ _LOOP_CLOCKS = {("trio", "current_time"), ("anyio", "current_time"), ("killpoint
 
 _CHOICE_ADVICE = "use any_value() for a value that the server picks, and any_of() for a free choice"
 
+_NO_CHOICES = Attempt(("", None), (), {}, ())
+
 
 class TooManyCasesError(SpecificationError):
     """One call has too many possible outcomes.  A check reports this as `unknown`."""
 
 
-class Snapshot:
-    """An instance of the model that is never changed again.
+class DivergenceError(SpecificationError):
+    """A replay has not given the answers that the search has seen, so a shortcut was wrong or the model is faulty."""
 
-    Attributes:
-        placeholders: The placeholders in the instance.
-        unequal: Each placeholder, with the values and the placeholders that it is known to differ from.
-        smaller: The pairs with a placeholder in which the first value is known to be smaller.
+
+class Shortcut(Enum):
+    """How much work a runner saves.  After a `DivergenceError`, a check starts again with the next member.
+
+    - `COPY` reaches a state by copying the one before, for as long as copying works.
+    - `MERGE` replays each state, and takes states with equal fingerprints to be the same.
+    - `NONE` replays each state, and merges none.
     """
 
-    def __init__(
-        self,
-        instance: Any,
-        placeholders: tuple[Placeholder, ...] = (),
-        unequal: frozenset[tuple[Placeholder, frozenset[Value]]] = frozenset(),
-        smaller: frozenset[tuple[Value, Value]] = frozenset(),
-    ) -> None:
-        self.instance, self.placeholders, self.unequal, self.smaller = instance, placeholders, unequal, smaller
-
-    @cached_property
-    def exact_key(self) -> Hashable:
-        """A value that is equal only for snapshots that behave alike."""
-        return Fingerprinter(is_ordered=True).describe(self.instance), self.unequal, self.smaller
-
-    @cached_property
-    def unordered_key(self) -> Hashable:
-        """Like `exact_key`, but without the order of dicts."""
-        return Fingerprinter(is_ordered=False).describe(self.instance), self.unequal, self.smaller
-
-    def __repr__(self) -> str:
-        instance = Copier({}, {}).copy(self.instance)  # `render` knows only the ordinary containers
-        kind: Any = type(instance)
-        if kind.__repr__ is not object.__repr__ or not hasattr(instance, "__dict__"):
-            return render(instance)
-        return f"{kind.__name__}({', '.join(f'{name}={render(value)}' for name, value in vars(instance).items())})"
-
-
-class Request(NamedTuple):
-    """A call without its outcome.  `argument` has the pairs of `keywords`, which are the arguments that the method takes."""
-
-    function: str
-    argument: Value
-    keywords: Mapping[str, Value]
+    COPY = auto()
+    MERGE = auto()
+    NONE = auto()
 
 
 class Run:
@@ -126,10 +112,23 @@ class Run:
             return f"computes with {self.error.args[0]!r}"
         return f"returns {render(self.result)}" if self.error is None else f"raises {type(self.error).__name__}"
 
-    def summarize(self, bound: Bindings) -> Hashable:
-        """Return a value that is equal for runs with the same answer and effect, after binding more placeholders."""
-        parts = [Copier(bound, {}).copy(self.result), Copier(bound, {}).copy(self.instance)] if self.error is None else []
-        return type(self.error).__name__, Fingerprinter(is_ordered=False).describe(parts)
+    def summarize_answer(self, bound: Bindings | None = None) -> Hashable:
+        """Return a value that is equal for runs with the same answer, after binding more placeholders."""
+        return type(self.error).__name__, _find_bound_form(self.result, bound)
+
+    def summarize(self, bound: Bindings | None = None) -> tuple[Hashable, Hashable]:
+        """Return the same for the answer and the effect.  The effect is None if the instance has no fingerprint."""
+        return self.summarize_answer(bound), _find_bound_form(self.instance, bound) if self.error is None else ()
+
+
+def _find_bound_form(value: object, bound: Bindings | None) -> Hashable:
+    with suppress(Exception):  # user code may raise anything
+        return find_form(InstanceCopier(bound, {}).copy(value) if bound else value, is_ordered=False)
+    return None
+
+
+def _list_answers(runs: Iterable[Run]) -> set[Hashable]:
+    return {run.summarize_answer() for run in runs}
 
 
 class _CallWatch:
@@ -188,8 +187,7 @@ def _find_package(frame: FrameType) -> str:
 
 
 def _is_users(frame: FrameType) -> bool:
-    package = _find_package(frame)
-    return package != "killpoint" and package not in sys.stdlib_module_names and not frame.f_code.co_filename.startswith("<frozen")
+    return _find_package(frame) != "killpoint" and not is_standard(frame.f_code.co_filename)
 
 
 def _locate_frame(frame: FrameType, line: int) -> str:
@@ -207,77 +205,187 @@ class Runner:
     Args:
         kind: The class.
         declared: The scenario's operations, or None for a recorded history.
-        is_careful: Audit every run, watch the order of dicts, and try both results of comparing the size of a placeholder.
+        shortcut: See `Shortcut`.
+        is_careful: Audit every run on a copy, watch the order of dicts, and try both results of comparing the size of a placeholder.
 
     Attributes:
         initial: The snapshot of a new instance.
+        copies: Whether states are still reached by copying.
         count: The number of runs so far.
-        copied: The number of items in the containers that those runs have copied.
+        copied: The number of items in the containers that those runs have copied, and the same cost of their replays.
         limit: The value of `count` at which a run raises `TooManyCasesError`.
 
     Raises:
         SpecificationError: from any method, if the model is faulty.
     """
 
-    def __init__(self, kind: type, declared: Mapping[str, Declaration] | None, *, is_careful: bool) -> None:
-        self._kind = kind
-        self._is_careful = is_careful
-        self._references = References(kind)
+    def __init__(self, kind: type, declared: Mapping[str, Declaration] | None, shortcut: Shortcut, *, is_careful: bool) -> None:
+        self._kind, self._is_careful, self._is_recorded = kind, is_careful, declared is None
+        self._merges = shortcut is not Shortcut.NONE
         self._requests: Counter[str] = Counter()
-        self.count = self.copied = 0
+        self._first_answers: list[tuple[Snapshot, Request, Bindings, set[Hashable]]] = []
+        self._spare: tuple[Hashable, Any] | None = None
+        self._refusals_add_defaults = False
+        self.references = References(kind)
+        self.copies = shortcut is Shortcut.COPY
+        self.count = self.copied = self._replay_credit = 0
         self.limit = MOST_RUNS
-        self.initial = self._construct()
-        self.methods = Methods(self.initial.instance, declared, self._references.errors)
+        instance = self.create(watch := _CallWatch())
+        if watch.impure:
+            raise SpecificationError(f"{kind.__name__}() calls {watch.impure}, so it does not always start in the same state")
+        self.methods = Methods(instance, declared, self.references.errors)
+        self.initial = Snapshot(instance, None)
+        self.initial.instance = self.restore(self.initial, {})
+        self.release([self.initial], None)
 
-    def _construct(self) -> Snapshot:
-        name, watch = self._kind.__name__, _CallWatch()
+    def create(self, watch: _CallWatch | None = None) -> Any:
+        """Return a new instance."""
         try:
-            instance = _call_watched(self._kind, watch)
+            return self._kind() if watch is None else _call_watched(self._kind, watch)
         except Exception as error:
             advice = "a model is created without arguments, so give `__init__` defaults, or subclass it"
-            raise SpecificationError(f"{name}() raised {type(error).__name__}: {error}{_locate_error(error)}; {advice}") from error
-        if watch.impure:
-            raise SpecificationError(f"{name}() calls {watch.impure}, so it does not always start in the same state")
+            problem = f"raised {type(error).__name__}: {error}{_locate_error(error)}"
+            raise SpecificationError(f"{self._kind.__name__}() {problem}; {advice}") from error
+
+    def restore(self, snapshot: Snapshot, bound: Bindings, replacements: Mapping[type, type] | None = None) -> Any:
+        """Return an instance in the snapshot's state for one run.  Only a copy has the `replacements`.
+
+        Raises:
+            CollisionError: The bindings make two keys equal, or do not fit an earlier call.
+        """
+        if self.copies and snapshot.instance is not None:
+            copier = InstanceCopier(bound, replacements or {})
+            try:
+                instance = copier.copy(snapshot.instance)
+            except (CollisionError, MemoryError):
+                raise
+            except Exception:  # noqa: BLE001  # user code may raise anything
+                self.copies = False
+            else:
+                self.copied += copier.items
+                return instance
+        spare, self._spare = self._spare, None
+        if spare is not None and spare[0] == snapshot.describe(is_ordered=True) and bound.keys().isdisjoint(snapshot.placeholders):
+            return spare[1]
+        self.copied += _ITEMS_PER_CALL * (snapshot.step.depth if snapshot.step else 1)
+        return self._rebuild(snapshot, bound)
+
+    def release(self, snapshots: Iterable[Snapshot], refused: Run | None) -> None:
+        """Without copying, leave only the fingerprints in new snapshots.  The next run can use the last instance, and saves a replay."""
+        if self.copies:
+            return
+        if refused is not None and self._merges and (form := find_form(refused.instance, is_ordered=True)):
+            self._spare = form, refused.instance
+        for snapshot in snapshots:
+            instance = snapshot.instance
+            if instance is not None:
+                snapshot.instance = instance if self._merges else None
+                snapshot.describe(is_ordered=False)
+                self._spare = snapshot.describe(is_ordered=True), instance
+                snapshot.instance = None
+
+    def _rebuild(self, snapshot: Snapshot, bound: Bindings) -> Any:
+        """Replay the calls of a snapshot on a new instance.  Compare their answers if the bindings give them new values."""
+        later = {each: resolve(each, bound) for each in snapshot.placeholders if each in bound}
+        instance = self.create()
+        for step, attempt in plan_replay(snapshot.step, later):
+            if step.is_refusal:
+                continue
+            run = self.call(instance, step.request, attempt)
+            if later and not self.is_answer(run, step.call):
+                raise CollisionError
+            if run.error is not None:
+                raise DivergenceError(f"{self._format_call(step.request)} {run.describe_answer()}{run.place} only when it is replayed")
+        return instance
+
+    def accepts(self, steps: Iterable[tuple[Step, Attempt | None]]) -> bool:
+        """Return True if one new instance gives the recorded answer to each call."""
+        instance = self.create()
+        for step, attempt in steps:
+            target = instance
+            if step.is_refusal and self._refusals_add_defaults:  # a refusal has no effect, even if it reads a `defaultdict`
+                target = InstanceCopier({}, {}, shares=True).copy(instance)
+            if not self.is_answer(self.call(target, step.request, attempt), step.call):
+                return False
+        return True
+
+    def is_answer(self, run: Run, call: Call) -> bool:
+        """Return True if a run may have given a call's answer.  A view of a recorded history lacks the name of the system's exception."""
+        if run.error is None:
+            return next(self.match(run, call, {}), None) is not None if call.outcome is OK else not call.known
+        if not run.is_refusal or call.outcome is not FAIL:
+            return run.is_refusal and not call.known
+        return call.result is None or self.methods.is_same_refusal(call.function, call.result, run.error)
+
+    def match(self, run: Run, call: Call, bound: Bindings, *, is_loose: bool = False) -> Iterator[Bindings]:
+        """Yield the bindings under which the result of a run is the recorded one."""
         try:
-            snapshot = Snapshot(Copier({}, {}).copy(instance))
-            hash(snapshot.exact_key)
-        except Exception as error:
-            where = locate(vars(self._kind).get("__init__"))
-            raise SpecificationError(f"an instance of {name}{where} is more than data: {error}") from error
-        return snapshot
+            yield from match_result(run.result, call.result, bound, is_loose=is_loose)
+        except (TypeError, ValueError, RecursionError) as error:
+            problem = f"{run.describe_answer():.200}, which cannot be compared with {render(call.result):.200} ({error})"
+            raise SpecificationError(f"{self._kind.__name__}.{call.function} {problem}: return lists, dicts and scalars") from None
 
     def run_all(self, snapshot: Snapshot, request: Request, bound: Bindings, *, audits: bool = False) -> list[Run]:
-        """Return a run for each combination of the method's choices."""
+        """Return a run for each combination of the method's choices.  With `audits`, audit them whatever the replay costs."""
         number = self._requests[request.function] = self._requests[request.function] + 1
         replacements = WATCHED if self._is_careful else {}
-        if not (audits or self._is_careful or number <= FIRST_AUDITS or number % AUDIT_INTERVAL == 0):
-            return list(self._run_paths(snapshot, request, bound, replacements, None))
-        shared, watch = self._references.describe_shared(), _CallWatch()
-        runs = list(self._run_paths(snapshot, request, bound, replacements, watch))
-        if watch.impure:
-            self.reject(snapshot, request, f"calls {watch.impure}, which is not repeatable: {_CHOICE_ADVICE}.  A model has no clock", "")
-        for name, described in self._references.describe_shared().items():
-            if shared.get(name) != described:
-                self._reject_shared(snapshot, request, name)
-        try:
-            outcomes = {run.summarize({}) for run in runs}
-        except UncopyableError as error:
-            self.reject(snapshot, request, f"stores or returns something other than data: {error}")
-        if outcomes != {run.summarize({}) for run in self._run_paths(snapshot, request, bound, REVERSED, None)}:
-            if outcomes == {run.summarize({}) for run in self._run_paths(snapshot, request, bound, replacements, None)}:
-                self.reject(snapshot, request, "depends on the order of a set: return the set, sort it, or use any_of()")
-            self.reject(snapshot, request, f"gave two different results or states: {_CHOICE_ADVICE}")
+        run_paths = partial(self._run_paths, snapshot, request, bound)
+        if not (audits or (self._is_careful and self.copies) or number <= FIRST_AUDITS or number % AUDIT_INTERVAL == 0):
+            return run_paths(replacements)
+        with self.references.note_changes():
+            runs = run_paths(replacements, watch := _CallWatch())
+            if watch.impure:
+                problem = f"calls {watch.impure}, which is not repeatable: {_CHOICE_ADVICE}.  A model has no clock"
+                self.reject(snapshot, request, problem, "")
+            outcomes = {run.summarize() for run in runs}
+            answers = {answer for answer, _ in outcomes}
+            if outcomes != {run.summarize() for run in run_paths(REVERSED)}:
+                again = run_paths(replacements)
+                if outcomes == {run.summarize() for run in again}:
+                    self.reject(snapshot, request, "depends on the order of a set: return the set, sort it, or use any_of()")
+                if answers != _list_answers(again):
+                    raise DivergenceError(f"{self._format_call(request)} has given two answers in one state")
+            self._replay_credit += _REPLAYED_PER_AUDIT
+            depth = snapshot.step.depth if snapshot.step else 0
+            if self.copies and (audits or depth <= self._replay_credit):
+                self._replay_credit -= depth
+                if not self._is_repeated(snapshot, request, bound, answers):
+                    raise DivergenceError(f"{self._format_call(request)} gives another answer on a copy than on a new instance")
+                if number <= FIRST_AUDITS:
+                    self._first_answers.append((snapshot, request, bound, answers))
         return runs
 
+    def _is_repeated(self, snapshot: Snapshot, request: Request, bound: Bindings, answers: set[Hashable]) -> bool:
+        """Return True if a replayed state gives the same answers, or the bindings do not fit its calls."""
+        try:
+            return answers == _list_answers(self._run_paths(snapshot, request, bound, {}, replays=True))
+        except CollisionError:
+            return True
+
+    def check_first_answers(self) -> None:
+        """Raise `SpecificationError` if a new instance no longer gives an answer that one has given at the start of the check."""
+        self.limit = self.count + MOST_RUNS
+        for snapshot, request, bound, answers in self._first_answers:
+            if not self._is_repeated(snapshot, request, bound, answers):
+                self.reject_unrepeatable(snapshot, request, "gives different answers")
+
     def _run_paths(
-        self, snapshot: Snapshot, request: Request, bound: Bindings, replacements: Mapping[type, type], watch: _CallWatch | None
-    ) -> Iterator[Run]:
+        self,
+        snapshot: Snapshot,
+        request: Request,
+        bound: Bindings,
+        replacements: Mapping[type, type],
+        watch: _CallWatch | None = None,
+        *,
+        replays: bool = False,
+    ) -> list[Run]:
+        runs = []
         paths: list[tuple[int, ...]] = [()]
         while paths:
-            run = self.run(snapshot, request, bound, paths.pop(), replacements, watch)
+            runs.append(run := self.run(snapshot, request, bound, paths.pop(), replacements, watch, replays=replays))
             if run.attempt.widths:
                 paths += reversed(run.attempt.list_other_paths())
-            yield run
+        return runs
 
     def run(
         self,
@@ -287,26 +395,49 @@ class Runner:
         path: tuple[int, ...],
         replacements: Mapping[type, type],
         watch: _CallWatch | None = None,
+        *,
+        replays: bool = False,
     ) -> Run:
-        """Run a method once on a copy of the snapshot.
+        """Run a method once in the snapshot's state.  With `replays`, the run only checks a copy, and is not charged.
 
         Raises:
-            CollisionError: The bindings make two keys equal.
+            CollisionError: The bindings are impossible.
             TooManyCasesError: The limit is reached.
         """
-        self.charge(request)
         attempt = Attempt(request[:2], snapshot.placeholders, bound, path, snapshot.smaller, tries_orders=self._is_careful)
-        copier = Copier(bound, replacements)
-        instance = copier.copy(snapshot.instance)
-        self.copied += copier.items
-        self._references.find_change()  # other code may change data whose name the model only uses for an attribute
+        if replays:
+            return self.call(self._rebuild(snapshot, bound), request, attempt)
+        self.charge(request)
+        instance = self.restore(snapshot, bound, replacements)
+        is_copy = self.copies and snapshot.instance is not None
+        before = None if is_copy else find_form(instance, is_ordered=True)
+        if replacements and not is_copy:
+            instance = self._replace_containers(instance, before, replacements, attempt)
         run = self.call(instance, request, attempt, watch)
-        if (name := self._references.find_change()) is not None:
-            self._reject_shared(snapshot, request, name)
-        if run.is_refusal and _has_changed(snapshot, instance, bound):
+        if run.is_refusal:
+            self._check_refusal(snapshot, request, run, snapshot.describe(is_ordered=True) if is_copy and not bound else before)
+        return run
+
+    def _replace_containers(self, instance: Any, form: Hashable, replacements: Mapping[type, type], attempt: Attempt) -> Any:
+        """Return a replayed instance with other container types, if that keeps its fingerprint.  Otherwise assume the worst use."""
+        if form is not None and self._merges:
+            with suppress(RecursionError):
+                replaced = InstanceCopier({}, replacements, shares=True).copy(instance)
+                if find_form(replaced, is_ordered=True) == form:
+                    return replaced
+        attempt.has_seen_order = attempt.has_listed_keys = True
+        return instance
+
+    def _check_refusal(self, snapshot: Snapshot, request: Request, run: Run, before: Hashable) -> None:
+        """Reject a model that changes its state before a refusal.  Reading a `defaultdict` is no change."""
+        after = find_form(run.instance, is_ordered=True)
+        if after is None or after == before:
+            return
+        original = self.restore(snapshot, run.attempt.bound)
+        self._refusals_add_defaults |= after != find_form(original, is_ordered=True)
+        if len({find_form(each, is_ordered=True, skips_defaults=True) for each in (original, run.instance)}) > 1:
             problem = f"changes the state and then {run.describe_answer()}{run.place}"
             self.reject(snapshot, request, f"{problem}: a refusal has no effect, so check first, or return the error as a result", "")
-        return run
 
     def charge(self, request: Request) -> None:
         """Count one run.  Raise `TooManyCasesError` at the limit."""
@@ -315,9 +446,9 @@ class Runner:
             advice = "give any_of() fewer options, and let replies show the system's choices"
             raise TooManyCasesError(f"{self._format_call(request)} has more than {MOST_RUNS:,} possible outcomes: {advice}")
 
-    def call(self, instance: Any, request: Request, attempt: Attempt, watch: _CallWatch | None = None) -> Run:
+    def call(self, instance: Any, request: Request, attempt: Attempt | None, watch: _CallWatch | None = None) -> Run:
         """Run a method on an instance, which it may change."""
-        run = Run(instance, attempt)
+        run = Run(instance, attempt or _NO_CHOICES)
         method = getattr(instance, request.function)
         token = CURRENT.set(attempt)
         try:
@@ -330,7 +461,8 @@ class Runner:
         finally:
             CURRENT.reset(token)
         if run.error is not None:
-            run.is_refusal = isinstance(run.error, Exception) and self.methods.is_refusal(request.function, run.error)
+            is_users = self._is_recorded and not is_installed(type(run.error))
+            run.is_refusal = isinstance(run.error, Exception) and (is_users or self.methods.is_refusal(request.function, run.error))
             run.place = _locate_error(run.error)
             run.error.__traceback__ = None  # its frames would keep the search's states alive
         elif watch is not None:
@@ -341,14 +473,32 @@ class Runner:
         keywords = ", ".join(f"{name}={render(value)}" for name, value in request.keywords.items())
         return f"{self._kind.__name__}.{request.function}({keywords})"
 
-    def _reject_shared(self, snapshot: Snapshot, request: Request, name: str) -> NoReturn:
-        self.reject(snapshot, request, f"changes {name}, which all instances share: create the state in __init__")
+    def format_state(self, snapshot: Snapshot) -> str:
+        """Format the instance of a snapshot with its attributes."""
+        try:
+            instance = self._rebuild(snapshot, {}) if snapshot.instance is None else snapshot.instance
+            instance = InstanceCopier({}, {}, shares=True).copy(instance)  # `render` knows only the ordinary containers
+        except (DivergenceError, RecursionError):
+            return f"{self._kind.__name__}(...)"
+        kind: Any = type(instance)
+        if kind.__repr__ is not object.__repr__ or not hasattr(instance, "__dict__"):
+            return render(instance)
+        return f"{kind.__name__}({', '.join(f'{name}={render(value)}' for name, value in vars(instance).items())})"
+
+    def reject_unrepeatable(self, snapshot: Snapshot, request: Request, answers: str) -> NoReturn:
+        """Raise the `SpecificationError` for two new instances that answer the same calls differently."""
+        name = next(iter(self.references.changed), None)
+        cause = f"The model changes {name}, which all instances share: create the state in __init__"
+        if name is None:
+            cause = f"Create all state in __init__, and {_CHOICE_ADVICE}"
+        self.reject(snapshot, request, f"{answers} on two new instances after the same calls.  {cause}")
 
     def reject(self, snapshot: Snapshot, request: Request, problem: str, place: str | None = None) -> NoReturn:
         """Raise the `SpecificationError` for a faulty model.  The default `place` is the method's first line."""
         if place is None:
             place = locate(getattr(self._kind, request.function, None))
-        raise SpecificationError(f"the model is faulty: {self._format_call(request)}{place} {problem}.  The state was {snapshot!r:.500}")
+        state = self.format_state(snapshot)
+        raise SpecificationError(f"the model is faulty: {self._format_call(request)}{place} {problem}.  The state was {state:.500}")
 
 
 def _call_watched(function: Callable[[], Any], watch: _CallWatch) -> Any:
@@ -373,11 +523,3 @@ def _detach(result: object) -> object:
     if isinstance(result, ItemsView):
         return dict(result)
     return list(result) if isinstance(result, Iterator | ValuesView) else result
-
-
-def _has_changed(snapshot: Snapshot, instance: Any, bound: Bindings) -> bool:
-    """Return True if an instance differs from the snapshot that it was copied from.  Reading a `defaultdict` is no change."""
-    if not bound and Fingerprinter(is_ordered=True).describe(instance) == snapshot.exact_key[0]:  # type: ignore[index]
-        return False
-    before = Copier(bound, {}).copy(snapshot.instance)
-    return len({Fingerprinter(is_ordered=True, skips_defaults=True).describe(each) for each in (before, instance)}) > 1

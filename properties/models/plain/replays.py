@@ -1,0 +1,108 @@
+"""Define a state of a model by the calls that lead to it from a new instance."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from contextvars import Context
+from typing import Any, NamedTuple
+
+from ...history import Value
+from ...specification import Call
+from .choices import Attempt, Bindings, Placeholder, resolve
+from .instances import InstanceCopier, find_form
+
+__all__ = ["Request", "Snapshot", "Step", "plan_replay"]
+
+
+class Request(NamedTuple):
+    """A call without its outcome.  `argument` has the pairs of `keywords`, which are the arguments that the method takes."""
+
+    function: str
+    argument: Value
+    keywords: Mapping[str, Value]
+
+
+class Step:
+    """A call in a linked list, newest first.  `attempt` is None unless the run has made choices or its state has placeholders."""
+
+    __slots__ = ("attempt", "before", "call", "depth", "is_refusal", "request")
+
+    def __init__(self, before: Step | None, request: Request, call: Call, attempt: Attempt | None, *, is_refusal: bool) -> None:
+        self.before, self.request, self.call, self.attempt, self.is_refusal = before, request, call, attempt, is_refusal
+        self.depth: int = 1 if before is None else before.depth + 1
+
+
+class Snapshot:
+    """A state of the model.
+
+    Attributes:
+        instance: An instance in that state, which is never changed again.  It is None if the state must be replayed.
+        step: The last call that led to the state.
+        placeholders: The placeholders in the instance.
+        unequal: Each placeholder, with the values and the placeholders that it is known to differ from.
+        smaller: The pairs with a placeholder in which the first value is known to be smaller.
+        forms: The fingerprints of the instance so far, with and without the order of dicts.
+    """
+
+    def __init__(
+        self,
+        instance: Any,
+        step: Step | None,
+        placeholders: tuple[Placeholder, ...] = (),
+        unequal: frozenset[tuple[Placeholder, frozenset[Value]]] = frozenset(),
+        smaller: frozenset[tuple[Value, Value]] = frozenset(),
+    ) -> None:
+        self.instance, self.step, self.placeholders, self.unequal, self.smaller = instance, step, placeholders, unequal, smaller
+        self.forms: dict[bool, Hashable] = {}
+
+    def describe(self, *, is_ordered: bool) -> Hashable:
+        """Return the fingerprint of the instance.  Without one, return the step, which equals no other."""
+        if is_ordered not in self.forms:
+            form = None if self.instance is None else find_form(self.instance, is_ordered=is_ordered)
+            self.forms[is_ordered] = form or self.step
+        return self.forms[is_ordered]
+
+    def make_key(self, *, is_ordered: bool) -> Hashable:
+        """Return a value that is equal only for snapshots that behave alike."""
+        return self.describe(is_ordered=is_ordered), self.unequal, self.smaller
+
+
+class _Repetition(Attempt):
+    """Makes the decisions of an earlier attempt again, with `values` in place of its placeholders."""
+
+    def __init__(self, first: Attempt, values: Bindings) -> None:
+        smaller = [tuple(values.get(each, each) for each in pair) for pair in first.smaller]  # type: ignore[call-overload]
+        super().__init__(first.label, (), {}, (), smaller)  # type: ignore[arg-type]
+        self._values = values
+        self._created = iter(first.created)
+        self._picks = iter(first.picks)
+
+    def pick(self, options: Sequence[Any]) -> int:
+        """Return the index of the same option.  A value in place of a placeholder may have moved it in a sorted set."""
+        index, option = next(self._picks)
+        if self._values and option is not None:
+            with suppress(Exception):  # a copy of an object may equal no option
+                index = Context().run(lambda: options.index(InstanceCopier(self._values, {}).copy(option)))
+        return index
+
+    def pick_value(self) -> tuple[Placeholder, Value]:
+        """Return the same placeholder, and its value."""
+        placeholder, _ = next(self._created)
+        return placeholder, self._values.get(placeholder, placeholder)
+
+
+def plan_replay(step: Step | None, later: Bindings) -> Iterator[tuple[Step, Attempt | None]]:
+    """Return the steps up to this one, oldest first.  Their attempts have the values of `later`, and those that any step has shown."""
+    planned: list[tuple[Step, Attempt | None]] = []
+    while step is not None:
+        first = step.attempt
+        if first is None:
+            planned.append((step, None))
+        else:
+            known = {each: resolve(each, first.bound) for each in (*first.taken, *(each for each, _ in first.created))}
+            values = {each: later.get(value, value) for each, value in known.items()}  # type: ignore[call-overload]
+            planned.append((step, _Repetition(first, {each: value for each, value in values.items() if value != each})))
+            later = {each: values[each] for each in first.taken}  # an earlier placeholder may have had the name of a new one
+        step = step.before
+    return reversed(planned)
