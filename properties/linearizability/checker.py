@@ -43,7 +43,7 @@ from .longest_prefix import find_longest_prefix
 from .online import ALIVE, OnlineLinearization, WitnessStatus
 from .plain_check import analyse_plain, replay_orders
 from .plain_faults import check_shared_data
-from .plain_refusals import describe_unchecked, find_refusal_doubt, learn_refusals
+from .plain_refusals import describe_unchecked, find_refusal_doubt, learn_refusals, list_unchecked
 from .search import CacheLimit, LinearizationSearch
 from .search_progress import SearchProgress, suggest_search_hints
 from .segments import SegmentChecker
@@ -578,7 +578,7 @@ class _OnlineMonitor(BatchMonitor):
 
     def _confirm_witness(self, model: PlainModel) -> bool:
         """Return True if a new instance accepts the witness, and no failure casts a doubt on it."""
-        if find_refusal_doubt(model, self._completed.values()):
+        if list_unchecked(model, self._completed.values()) or find_refusal_doubt(model, self._completed.values()):
             return False
         try:
             is_accepted = replay_orders(model, self._witness.list_orders())

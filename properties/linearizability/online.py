@@ -232,7 +232,7 @@ class _PartLinearization:
         pending = list(self.open.values())
         if len(pending) > FEW_LOST and is_user_written(self._specification):
             recent = sorted(pending, key=attrgetter("invoked"))[-FEW_LOST:]
-            yield from ((cut, recent) for cut in cuts[:2])
+            yield from ((cut, recent) for cut in cuts)
         yield from ((cut, pending) for cut in cuts)
 
     def _search(

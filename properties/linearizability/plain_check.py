@@ -108,7 +108,7 @@ def _try_mode(model: PlainModel, operations: Sequence[Operation], budget: int | 
 
 
 def _replay_order(model: PlainModel, order: Sequence[Operation]) -> bool:
-    return any(map(model.runner.accepts, model.plan_replay(order, has_choices=model.has_choices)))
+    return any(map(model.runner.accepts, model.plan_replay(order)))
 
 
 def replay_orders(model: PlainModel, orders: Sequence[Sequence[Operation]]) -> bool:
@@ -120,7 +120,7 @@ def replay_orders(model: PlainModel, orders: Sequence[Sequence[Operation]]) -> b
         return _replay_order(model, orders[0])
     timed = []
     for order in orders:
-        plans = model.plan_replay(order, has_choices=model.has_choices)
+        plans = model.plan_replay(order)
         if not plans:
             return False
         timed.append(zip(accumulate((operation.invoked for operation in order), max), plans[0], strict=True))

@@ -12,20 +12,20 @@ import re
 from collections.abc import Iterable, Sequence
 
 from ..history import FAIL, INFO, Complete, Operation, render
-from ..models.plain.calls import list_subclasses, name_error, read_error
-from ..models.plain.model import PlainModel
+from ..models.plain.calls import list_refusal_names, name_error, read_error
+from ..models.plain.model import Mode, PlainModel
 from .plain_faults import run_call
 
 __all__ = ["describe_unchecked", "find_refusal_doubt", "learn_refusals", "list_unchecked"]
 
 _FAULT = re.compile(
-    r"""^\W*(fail(ed|ure)?|error|unknown|(http\W*)?(429|5\d\d))?\W*$ | ^\W*(Failed|OSError|IOError)\b
-    | time.?d?.?out | too.?slow | deadline | cancell?ed.?error | ^\W*(cancell?ed|abort(ed)?)\W*$ | interrupt | retry | try.?again
-    | connect | conn.?(refused|reset|closed) | network | socket | unreachable | no.?route | broken.?(pipe|resource) | closed.?resource
-    | \bEOF | \bssl | transport | dns | gaierror | errno | partition | (host|node|server|service).?(is.?)?(down|busy|error)
-    | ^\W*(down|unavailable) | (service|server|temporar\w+).?unavailable | gateway | overload | throttl | too.?many.?requests
-    | leader | primary | quorum | read.?only | crash | shut(ting)?.?down | restart | no.?space | disk
-    | deadlock | serializ | roll(ed)?.?back | operational.?error""",
+    r"""^\W*(fail(ed|ure)?|error|unknown|cancell?ed|abort(ed)?)?\W*$ | ^\W*(Failed|OSError|IOError|(http\w*\W*)?(429|5\d\d))\b
+    | time.?d?.?out | too.?slow | deadline | cancell?ed.?error | interrupt | retry | try.?again | errno | \bEOF | \bssl | dns | gaierror
+    | connect | conn.?(refused|reset|closed) | network | socket | transport | unreachable | no.?route | partition | gateway
+    | (broken|closed).?(pipe|resource) | (protocol|read|write|operational).?error | incomplete.?read
+    | \b(down|busy|unavailable)\b | (host|node|server|service|cluster|temporar\w+).?(down|busy|error|unavailable) | not.?ready | loading
+    | overload | throttl | too.?many.?requests | leader | primary | quorum | read.?only | crash | shutdown | restart | no.?space | disk
+    | deadlock | serializ | roll(ed)?.?back""",
     re.IGNORECASE | re.VERBOSE,
 )
 """An error that names no cause, or one of the network, a host or a disk.  It is a guess, so it only spares a history the doubt."""
@@ -42,10 +42,11 @@ def learn_refusals(model: PlainModel, operations: Sequence[Operation]) -> PlainM
     """Return the model with the recorded errors that its class raises for these calls.  Cost: up to two runs for each call."""
     if model.declared is not None:
         return model
-    wanted = {name_error(one) for one in operations if not one.ok} - {None, *model.runner.methods.errors}
-    if not any(name_error(one) in wanted and not _is_fault(one) for one in operations):
+    wanted = {name for one in operations if not one.ok and (name := name_error(one))} - model.runner.references.errors
+    if not wanted:
         return model
     raised = set(model.raised)
+    model = model.start(Mode.VIEW)
     instance = model.runner.create()
     with model.runner.references.note_changes():
         for operation in operations:
@@ -53,7 +54,7 @@ def learn_refusals(model: PlainModel, operations: Sequence[Operation]) -> PlainM
             for each in (instance, model.runner.create()) if name_error(operation) in wanted - raised else (instance,):
                 error = run_call(model, each, operation).error
                 if isinstance(error, Exception):
-                    raised |= {kind.__name__ for kind in list_subclasses([type(error)]) if kind.__name__ in wanted}
+                    raised |= wanted.intersection(list_refusal_names(type(error)))
     return PlainModel(model.kind, model.per, raised=raised)
 
 

@@ -7,8 +7,20 @@
 | `references` | find the objects that the class's code names |
 | `calls` | bind a call to a method, and name its refusals |
 | `results` | match a method's result with a recorded one |
-| `runs` | run a method, and detect a faulty model |
+| `replays` | define a state by the calls that lead to it |
+| `watching` | find the calls of clocks and random sources |
+| `runs` | run a method in a state, and detect a faulty model |
 | `model` | the `Specification`, whose state is the set of possible instances |
 
-`linearizability/plain_check.py` reaches the verdict.  Prior art: Lincheck, which also takes an ordinary class.
+`linearizability/plain_check.py` reaches the verdict.  As in Lincheck, a state is what a new instance has after the same calls.  Copying
+an instance is only a faster way to get there.
+
+**A lost id.**  `issue(5)` stores `self.funds[any_value()] = 5`, and its reply is lost.  The state is `{p: 5}`, with a placeholder p.
+
+1. `pay("c7", 2)` succeeds.  Its run misses "c7" and refuses, which does not fit.
+2. `_list_suspects` proposes that p is "c7", because "c7" is an argument.  `_does_matter` runs that case, and sees another outcome.
+3. The run with p bound to "c7" fits.  `_take_snapshot` keeps `{"c7": 3}`, which has no placeholder left.
+4. The verdict replays both calls on a new instance, where `any_value()` returns "c7" at once.
+
+Had the system refused `pay`, the first run would fit.  The snapshot would be `{p: 5}`, with the note that p is not "c7".
 """

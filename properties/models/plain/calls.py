@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from ...history import FAIL, Complete, Operation, Value, render
 from ...specification import SpecificationError, UnknownFunctionError
 
-__all__ = ["Declaration", "Methods", "list_subclasses", "locate", "name_error", "read_error"]
+__all__ = ["Declaration", "Methods", "list_refusal_names", "list_subclasses", "locate", "name_error", "read_error"]
 
 _Ending = TypeVar("_Ending", Operation, Complete)
 
@@ -51,6 +51,13 @@ def list_subclasses(kinds: Iterable[type]) -> list[type]:
     for kind in found:  # the list grows
         found += kind.__subclasses__()
     return found
+
+
+def list_refusal_names(kind: type) -> list[str]:
+    """Return the names that a recorded refusal with this exception may have.  A built-in one has unrelated subclasses, such as timeouts."""
+    if kind in (Exception, BaseException):
+        return []
+    return [each.__name__ for each in ([kind] if kind.__module__ == "builtins" else list_subclasses([kind]))]
 
 
 def read_error(ending: Operation | Complete) -> str:

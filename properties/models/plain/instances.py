@@ -12,6 +12,7 @@ import copyreg
 import re
 from collections import Counter, defaultdict, deque
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sized
+from enum import Enum
 from functools import lru_cache
 from itertools import count
 from types import BuiltinFunctionType, CodeType, FunctionType, ModuleType
@@ -191,13 +192,15 @@ class Fingerprinter:
     Args:
         is_ordered: Whether the order of dicts counts.
         skips_defaults: Whether to leave out the entries that reading a `defaultdict` may have created.
+        names_types: Whether classes of one name are the same, because each instance may have defined its own.
 
     Attributes:
         placeholders: The placeholders in the object.
         containers: Its dicts and sets.
     """
 
-    def __init__(self, *, is_ordered: bool, skips_defaults: bool = False) -> None:
+    def __init__(self, *, is_ordered: bool, skips_defaults: bool = False, names_types: bool = False) -> None:
+        self._names_types = names_types
         self._is_ordered = is_ordered
         self._skips_defaults = skips_defaults
         self._seen: dict[int, tuple[Hashable, object]] = {}
@@ -212,6 +215,8 @@ class Fingerprinter:
         if kind is Placeholder:
             self.placeholders[value] = None
             return value  # type: ignore[no-any-return]
+        if self._names_types and isinstance(value, type | Enum):
+            return repr(value)
         if kind is not tuple and kind is not frozenset:
             if _is_shared(kind) and _is_constant(value):
                 return (value.__code__, *filter(is_value, _list_captured(value))) if kind is FunctionType else value
@@ -219,7 +224,7 @@ class Fingerprinter:
                 return id, self._seen[id(value)][0]
             self._seen[id(value)] = path, value  # the reference keeps the id from being reused
         kind = _ORIGINALS.get(kind, kind)
-        return kind, self._describe_parts(value, kind, path)
+        return kind.__name__ if self._names_types else kind, self._describe_parts(value, kind, path)
 
     def _describe_parts(self, value: Any, kind: type, path: Hashable) -> Hashable:
         if kind in _DICTS:
@@ -263,7 +268,7 @@ def _take_apart(value: Any) -> object:
     """Return the parts of an object, for most types as `pickle` would take them.  Raise an exception if they are hidden."""
     kind = type(value)
     if isinstance(value, FunctionType | BuiltinFunctionType):
-        return [value.__qualname__, getattr(value, "__code__", None), *_list_captured(value)]
+        return [value.__name__, getattr(value, "__code__", None), *_list_captured(value)]
     if kind is count:
         return repr(value)
     if kind.__module__ == "_thread" and repr(value).startswith("<unlocked "):  # a free lock has no state
@@ -274,10 +279,10 @@ def _take_apart(value: Any) -> object:
     return [list(part) if isinstance(part, Iterator) else part for part in reduced[1:]]
 
 
-def find_form(value: object, *, is_ordered: bool, skips_defaults: bool = False) -> Hashable:
+def find_form(value: object, **options: bool) -> Hashable:
     """Return the fingerprint of an object in a tuple, or None if a part is hidden or nested too deeply."""
     try:
-        return (Fingerprinter(is_ordered=is_ordered, skips_defaults=skips_defaults).describe(value),)
+        return (Fingerprinter(**options).describe(value),)
     except MemoryError:
         raise
     except Exception:  # noqa: BLE001  # user code may raise anything

@@ -8,7 +8,7 @@ two equal.  If that changes the outcome, both cases are kept, and the other one 
 only the arguments.  A careful step also tries the keys that the instance's dicts and sets miss, and every stored value for other
 containers.
 
-Cost: a copy or a replay of the instance and a run of the method for each step, times the choices and the placeholders.  The evidence is that of
+Cost: a copy or a replay of the instance, and a run of the method, for each step, choice and placeholder.  The evidence is that of
 `Linearizable`, with the model's state and answer.
 """
 
@@ -28,7 +28,7 @@ from ...values.kinds import is_value
 from .calls import Declaration
 from .choices import Attempt, Bindings, ExcludedValue, Placeholder, ValueNeeded, resolve
 from .instances import CollisionError, Fingerprinter, is_watched_dict
-from .replays import Request, Snapshot, Step, plan_replay
+from .replays import Plan, Request, Snapshot, Step, plan_replay
 from .results import list_leaves, match_result, measure_distance
 from .runs import MOST_RUNS, DivergenceError, Run, Runner, Shortcut
 
@@ -82,7 +82,8 @@ def is_plain_class(model: object) -> TypeGuard[type]:
 class Possibilities:
     """The state of a `PlainModel`.  It is fingerprinted only when it is compared, which most steps of an online check never do."""
 
-    def __init__(self, snapshots: Sequence[Snapshot], *, is_ordered: bool = True) -> None:
+    def __init__(self, snapshots: Sequence[Snapshot], runner: Runner, *, is_ordered: bool = True) -> None:
+        self._runner = runner
         self.snapshots = snapshots
         self._is_ordered = is_ordered
 
@@ -95,6 +96,9 @@ class Possibilities:
 
     def __eq__(self, other: object) -> bool:
         return self is other or (isinstance(other, Possibilities) and self._key == other._key)
+
+    def __repr__(self) -> str:
+        return _join_alternatives(map(self._runner.format_state, self.snapshots))
 
 
 def _join_alternatives(texts: Iterable[str]) -> str:
@@ -144,6 +148,7 @@ class PlainModel(Specification):
         self.omitted = ""
         self.shortcut, self.raised = shortcut, raised
         self.has_choices = False
+        self._requests: dict[tuple[str, int], Request] = {}
 
     def __repr__(self) -> str:
         return self.name
@@ -175,7 +180,7 @@ class PlainModel(Specification):
     @property
     def initial(self) -> State:
         """A new instance."""
-        return Possibilities([self.runner.initial])
+        return Possibilities([self.runner.initial], self.runner)
 
     def partition(self, operation: Operation) -> Hashable:
         """Return the value of the argument `per`."""
@@ -203,12 +208,15 @@ class PlainModel(Specification):
         """Ignore the order of dicts if the mode allows it.  Otherwise two concurrent inserts would double the states for good."""
         if self.mode not in (Mode.QUICK, Mode.CAREFUL):
             return None
-        return lambda state: Possibilities(_list_snapshots(state), is_ordered=False)
+        return lambda state: Possibilities(_list_snapshots(state), self.runner, is_ordered=False)
 
     def make_request(self, call: Call | Operation) -> Request:
         """Bind a call to its method.  Raise `SpecificationError` if it does not fit."""
-        keywords = self.runner.methods.bind(call.function, call.argument)
-        return Request(call.function, tuple(keywords.items()), keywords)
+        key = call.function, id(call.argument)  # equal arguments may differ in type
+        if key not in self._requests:
+            keywords = self.runner.methods.bind(call.function, call.argument)
+            self._requests[key] = Request(call.function, tuple(keywords.items()), keywords, call.argument)
+        return self._requests[key]
 
     def step(self, state: State, call: Call) -> State | Refusal:
         """Return the instances that can follow those of `state`, or a refusal if the method never gives the call's answer."""
@@ -225,22 +233,21 @@ class PlainModel(Specification):
         if len(following) > 1:
             keeps_order = self.reducer(()) is None
             following = [*{each.make_key(is_ordered=keeps_order): each for each in following}.values()]
-        return Possibilities(following)
+        return Possibilities(following, runner)
 
-    def plan_replay(self, order: Sequence[Operation], *, has_choices: bool) -> list[list[tuple[Step, Attempt | None]]]:
+    def plan_replay(self, order: Sequence[Operation]) -> list[Plan]:
         """Return the ways to replay an order, each with a step for every operation.  Only a class with choices must be run for that."""
         calls = [call_of(operation) for operation in order]
-        ends: Sequence[Step | None] = [None]
-        if has_choices:
-            state = self.initial
-            for call in calls:
-                state = self.step(state, call)
-                if isinstance(state, Refusal):
-                    return []
-            ends = [snapshot.step for snapshot in _list_snapshots(state)[:_MOST_QUICK]]
-        plans = []
-        for end in ends:
-            known = {id(step.call): (step, attempt) for step, attempt in plan_replay(end, {})}
+        if not self.has_choices:
+            return [map(self._plan_without_choices, calls)]
+        state = self.initial
+        for call in calls:
+            state = self.step(state, call)
+            if isinstance(state, Refusal):
+                return []
+        plans: list[Plan] = []
+        for snapshot in _list_snapshots(state)[:_MOST_QUICK]:
+            known = {id(step.call): (step, attempt) for step, attempt in plan_replay(snapshot.step, {})}
             plans.append([known.get(id(call)) or self._plan_without_choices(call) for call in calls])
         return plans
 
@@ -380,8 +387,7 @@ class PlainModel(Specification):
         runner.limit = runner.count + MOST_RUNS
         runs = [run for snapshot in _list_snapshots(state)[:_SHOWN] for run in runner.run_all(snapshot, request, {}, audits=True)]
         answers = _join_alternatives(run.describe_answer() + run.place for run in runs)
-        states = _join_alternatives(map(runner.format_state, _list_snapshots(state)))
-        lines = [f"{_STATE_LABEL}{states}", f"{_ANSWER_LABEL}{self.name}.{call.function} {answers}"]
+        lines = [f"{_STATE_LABEL}{state!r}", f"{_ANSWER_LABEL}{self.name}.{call.function} {answers}"]
         results = [run.result for run in runs if run.error is None and call.outcome is OK]
         if any(next(match_result(each, call.result, {}), None) is None and _fits_unordered(each, call.result) for each in results):
             lines.append("(the same items in another order: if any order is right, let the model return a set)")

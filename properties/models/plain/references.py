@@ -10,11 +10,12 @@ from collections import deque
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from copy import copy
+from functools import lru_cache
 from types import CodeType, FunctionType, ModuleType
 from typing import Any
 from weakref import WeakKeyDictionary
 
-from .calls import list_subclasses
+from .calls import list_refusal_names
 
 __all__ = ["References", "is_installed", "is_standard"]
 
@@ -22,6 +23,7 @@ _CHANGED: WeakKeyDictionary[type, dict[str, tuple[Any, Any]]] = WeakKeyDictionar
 """By class and name, each shared container that a method has changed, with its first items.  A change outlasts its check."""
 
 
+@lru_cache(maxsize=1024)
 def is_standard(path: str) -> bool:
     """Return True for a file of the standard library.  A user's module may have the name of a standard one."""
     return path.startswith(("<frozen", os.path.dirname(os.__file__) + os.sep)) and "-packages" not in path  # noqa: PTH120
@@ -55,8 +57,8 @@ class References:
         if isinstance(value, dict | list | set | deque):
             self._shared[name] = value
         elif isinstance(value, type) and issubclass(value, BaseException):
-            if is_own and value not in (Exception, BaseException):
-                self.errors.update(each.__name__ for each in ([value] if value.__module__ == "builtins" else list_subclasses([value])))
+            if is_own:
+                self.errors.update(list_refusal_names(value))
         elif isinstance(value, type | FunctionType) and value not in self._visited:
             self._visited.add(value)
             value = value if isinstance(value, type) else inspect.unwrap(value)

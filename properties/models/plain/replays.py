@@ -2,25 +2,29 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterator, Mapping, Sequence
+from collections.abc import Hashable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from contextvars import Context
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeAlias
 
 from ...history import Value
 from ...specification import Call
 from .choices import Attempt, Bindings, Placeholder, resolve
 from .instances import InstanceCopier, find_form
 
-__all__ = ["Request", "Snapshot", "Step", "plan_replay"]
+__all__ = ["Plan", "Request", "Snapshot", "Step", "plan_replay"]
+
+Plan: TypeAlias = "Iterable[tuple[Step, Attempt | None]]"
+"""The steps of one replay, each with the attempt that repeats its decisions."""
 
 
 class Request(NamedTuple):
-    """A call without its outcome.  `argument` has the pairs of `keywords`, which are the arguments that the method takes."""
+    """A call without its outcome.  `argument` has the pairs of `keywords`, the part of `recorded` that the method takes."""
 
     function: str
     argument: Value
     keywords: Mapping[str, Value]
+    recorded: Value
 
 
 class Step:
@@ -44,6 +48,8 @@ class Snapshot:
         smaller: The pairs with a placeholder in which the first value is known to be smaller.
         forms: The fingerprints of the instance so far, with and without the order of dicts.
     """
+
+    __slots__ = ("forms", "instance", "placeholders", "smaller", "step", "unequal")
 
     def __init__(
         self,
@@ -92,7 +98,7 @@ class _Repetition(Attempt):
         return placeholder, self._values.get(placeholder, placeholder)
 
 
-def plan_replay(step: Step | None, later: Bindings) -> Iterator[tuple[Step, Attempt | None]]:
+def plan_replay(step: Step | None, later: Bindings) -> Plan:
     """Return the steps up to this one, oldest first.  Their attempts have the values of `later`, and those that any step has shown."""
     planned: list[tuple[Step, Attempt | None]] = []
     while step is not None:

@@ -7,18 +7,11 @@ sample, and all runs on copies that confirm a violation.
 
 from __future__ import annotations
 
-import dis
-import gc
-import inspect
-import sys
-import traceback
 from collections import Counter
-from collections.abc import Callable, Hashable, ItemsView, Iterable, Iterator, KeysView, Mapping, ValuesView
+from collections.abc import Hashable, ItemsView, Iterable, Iterator, KeysView, Mapping, ValuesView
 from contextlib import suppress
 from enum import Enum, auto
 from functools import partial
-from random import Random
-from types import FrameType, ModuleType
 from typing import Any, NoReturn
 
 from ...history import FAIL, OK, render
@@ -27,9 +20,10 @@ from ...values.kinds import SCALARS
 from .calls import Declaration, Methods, locate
 from .choices import CURRENT, Attempt, Bindings, ExcludedValue, Placeholder, ValueNeeded, resolve
 from .instances import REVERSED, WATCHED, CollisionError, InstanceCopier, find_form
-from .references import References, is_installed, is_standard
-from .replays import Request, Snapshot, Step, plan_replay
+from .references import References, is_installed
+from .replays import Plan, Request, Snapshot, plan_replay
 from .results import match_result
+from .watching import CallWatch, call_watched, locate_error
 
 __all__ = ["DivergenceError", "Run", "Runner", "Shortcut", "TooManyCasesError"]
 
@@ -44,22 +38,6 @@ _ITEMS_PER_CALL = 8
 
 MOST_RUNS = 20_000
 """The most runs of a method for one step of the model.  They take about a second."""
-
-_CLOCKS = ("time", "monotonic", "perf_counter", "process_time", "thread_time", "clock_gettime")
-
-_IMPURE = {
-    "time": (*_CLOCKS, *(f"{name}_ns" for name in _CLOCKS)),
-    "datetime": ("now", "utcnow", "today"),
-    "date": ("today",),
-    "posix": ("urandom", "getrandom", "times"),
-}
-"""The built-in functions that read a clock or entropy, by the name of their module or class."""
-
-_DEFAULT_CLOCKS = {"strftime": 1, "localtime": 0, "gmtime": 0, "ctime": 0, "asctime": 0}
-"""The functions of `time` that read the clock if they get no time, with the number of arguments of such a call."""
-
-_LOOP_CLOCKS = {("trio", "current_time"), ("anyio", "current_time"), ("killpoint", "time")}
-"""The packages and names of the functions that read an event loop's clock.  They work in a model, because a client's task checks its call."""
 
 _CHOICE_ADVICE = "use any_value() for a value that the server picks, and any_of() for a free choice"
 
@@ -114,89 +92,21 @@ class Run:
 
     def summarize_answer(self, bound: Bindings | None = None) -> Hashable:
         """Return a value that is equal for runs with the same answer, after binding more placeholders."""
-        return type(self.error).__name__, _find_bound_form(self.result, bound)
+        return type(self.error).__name__, _find_bound_form(self.result, bound, names_types=True)
 
     def summarize(self, bound: Bindings | None = None) -> tuple[Hashable, Hashable]:
         """Return the same for the answer and the effect.  The effect is None if the instance has no fingerprint."""
         return self.summarize_answer(bound), _find_bound_form(self.instance, bound) if self.error is None else ()
 
 
-def _find_bound_form(value: object, bound: Bindings | None) -> Hashable:
+def _find_bound_form(value: object, bound: Bindings | None, *, names_types: bool = False) -> Hashable:
     with suppress(Exception):  # user code may raise anything
-        return find_form(InstanceCopier(bound, {}).copy(value) if bound else value, is_ordered=False)
+        return find_form(InstanceCopier(bound, {}).copy(value) if bound else value, is_ordered=False, names_types=names_types)
     return None
 
 
 def _list_answers(runs: Iterable[Run]) -> set[Hashable]:
     return {run.summarize_answer() for run in runs}
-
-
-class _CallWatch:
-    """A profile function that notes the first call of a clock or a random source, and the line of the last return."""
-
-    def __init__(self) -> None:
-        self.impure = self.returned = ""
-
-    def __call__(self, frame: FrameType, event: str, function: Any) -> None:
-        if event == "return" and _is_users(frame):
-            self.returned = _locate_frame(frame, frame.f_lineno)
-        elif event == "c_call" and _is_impure(function, frame):
-            self._note_impure(function.__name__, frame)
-        elif event == "call" and (_find_package(frame), frame.f_code.co_name) in _LOOP_CLOCKS:
-            self._note_impure(frame.f_code.co_name, frame.f_back)
-
-    def _note_impure(self, name: str, frame: FrameType | None) -> None:
-        frames = [each for each, _ in traceback.walk_stack(frame)]
-        inside = frames[: next(place for place, each in enumerate(frames) if each.f_globals is globals())]
-        caller = next(filter(_is_users, inside), None)
-        if self.impure or caller is None:
-            return
-        if not any(_find_package(each) == "logging" or _is_signal_handler(each) for each in inside):
-            self.impure = f"{name}(){_locate_frame(caller, caller.f_lineno)}"
-
-
-def _is_signal_handler(frame: FrameType) -> bool:
-    """Return True if a function has received the frame that it interrupts, as the handler of a check's own timer does."""
-    arguments = inspect.getargvalues(frame)
-    values = [arguments.locals.get(name) for name in arguments.args]
-    if arguments.varargs is not None and isinstance(rest := arguments.locals.get(arguments.varargs), tuple):
-        values += rest
-    return any(value is frame.f_back for value in values)
-
-
-def _count_arguments(frame: FrameType) -> int | None:
-    """Return the number of arguments of the call that a frame is making, or None if it unpacks them or has keywords."""
-    opcode, count = frame.f_code.co_code[frame.f_lasti : frame.f_lasti + 2]
-    return count if dis.opname[opcode] == "CALL" else None
-
-
-def _is_impure(function: Any, caller: FrameType) -> bool:
-    owner = getattr(function, "__self__", None)
-    if issubclass(type(owner), Random):
-        return True
-    if not issubclass(type(owner), type | ModuleType):
-        return False
-    owner_name = getattr(owner, "__name__", "")
-    if owner_name == "time" and function.__name__ in _DEFAULT_CLOCKS:
-        return _count_arguments(caller) == _DEFAULT_CLOCKS[function.__name__]
-    return function.__name__ in _IMPURE.get(owner_name, ())
-
-
-def _find_package(frame: FrameType) -> str:
-    return str(frame.f_globals.get("__name__")).partition(".")[0]
-
-
-def _is_users(frame: FrameType) -> bool:
-    return _find_package(frame) != "killpoint" and not is_standard(frame.f_code.co_filename)
-
-
-def _locate_frame(frame: FrameType, line: int) -> str:
-    return f" ({frame.f_code.co_filename.rpartition('/')[2]}:{line})"
-
-
-def _locate_error(error: BaseException) -> str:
-    places = [_locate_frame(frame, line) for frame, line in traceback.walk_tb(error.__traceback__) if _is_users(frame)]
-    return places[-1] if places else ""
 
 
 class Runner:
@@ -228,9 +138,9 @@ class Runner:
         self._refusals_add_defaults = False
         self.references = References(kind)
         self.copies = shortcut is Shortcut.COPY
-        self.count = self.copied = self._replay_credit = 0
+        self.count = self.copied = self._restored_items = self._replay_credit = 0
         self.limit = MOST_RUNS
-        instance = self.create(watch := _CallWatch())
+        instance = self.create(watch := CallWatch())
         if watch.impure:
             raise SpecificationError(f"{kind.__name__}() calls {watch.impure}, so it does not always start in the same state")
         self.methods = Methods(instance, declared, self.references.errors)
@@ -238,13 +148,13 @@ class Runner:
         self.initial.instance = self.restore(self.initial, {})
         self.release([self.initial], None)
 
-    def create(self, watch: _CallWatch | None = None) -> Any:
+    def create(self, watch: CallWatch | None = None) -> Any:
         """Return a new instance."""
         try:
-            return self._kind() if watch is None else _call_watched(self._kind, watch)
+            return self._kind() if watch is None else call_watched(self._kind, watch)
         except Exception as error:
             advice = "a model is created without arguments, so give `__init__` defaults, or subclass it"
-            problem = f"raised {type(error).__name__}: {error}{_locate_error(error)}"
+            problem = f"raised {type(error).__name__}: {error}{locate_error(error)}"
             raise SpecificationError(f"{self._kind.__name__}() {problem}; {advice}") from error
 
     def restore(self, snapshot: Snapshot, bound: Bindings, replacements: Mapping[type, type] | None = None) -> Any:
@@ -262,12 +172,13 @@ class Runner:
             except Exception:  # noqa: BLE001  # user code may raise anything
                 self.copies = False
             else:
-                self.copied += copier.items
+                self._restored_items = copier.items
                 return instance
         spare, self._spare = self._spare, None
         if spare is not None and spare[0] == snapshot.describe(is_ordered=True) and bound.keys().isdisjoint(snapshot.placeholders):
+            self._restored_items = 0
             return spare[1]
-        self.copied += _ITEMS_PER_CALL * (snapshot.step.depth if snapshot.step else 1)
+        self._restored_items = _ITEMS_PER_CALL * (snapshot.step.depth if snapshot.step else 1)
         return self._rebuild(snapshot, bound)
 
     def release(self, snapshots: Iterable[Snapshot], refused: Run | None) -> None:
@@ -298,7 +209,7 @@ class Runner:
                 raise DivergenceError(f"{self._format_call(step.request)} {run.describe_answer()}{run.place} only when it is replayed")
         return instance
 
-    def accepts(self, steps: Iterable[tuple[Step, Attempt | None]]) -> bool:
+    def accepts(self, steps: Plan) -> bool:
         """Return True if one new instance gives the recorded answer to each call."""
         instance = self.create()
         for step, attempt in steps:
@@ -333,15 +244,16 @@ class Runner:
         if not (audits or (self._is_careful and self.copies) or number <= FIRST_AUDITS or number % AUDIT_INTERVAL == 0):
             return run_paths(replacements)
         with self.references.note_changes():
-            runs = run_paths(replacements, watch := _CallWatch())
+            runs = run_paths(replacements, watch := CallWatch())
             if watch.impure:
                 problem = f"calls {watch.impure}, which is not repeatable: {_CHOICE_ADVICE}.  A model has no clock"
                 self.reject(snapshot, request, problem, "")
             outcomes = {run.summarize() for run in runs}
             answers = {answer for answer, _ in outcomes}
-            if outcomes != {run.summarize() for run in run_paths(REVERSED)}:
-                again = run_paths(replacements)
-                if outcomes == {run.summarize() for run in again}:
+            backwards = {run.summarize() for run in run_paths(REVERSED)}
+            if outcomes != backwards:
+                again = run_paths({})
+                if backwards != {run.summarize() for run in again} == {run.summarize() for run in run_paths({})}:
                     self.reject(snapshot, request, "depends on the order of a set: return the set, sort it, or use any_of()")
                 if answers != _list_answers(again):
                     raise DivergenceError(f"{self._format_call(request)} has given two answers in one state")
@@ -375,7 +287,7 @@ class Runner:
         request: Request,
         bound: Bindings,
         replacements: Mapping[type, type],
-        watch: _CallWatch | None = None,
+        watch: CallWatch | None = None,
         *,
         replays: bool = False,
     ) -> list[Run]:
@@ -394,7 +306,7 @@ class Runner:
         bound: Bindings,
         path: tuple[int, ...],
         replacements: Mapping[type, type],
-        watch: _CallWatch | None = None,
+        watch: CallWatch | None = None,
         *,
         replays: bool = False,
     ) -> Run:
@@ -409,6 +321,7 @@ class Runner:
             return self.call(self._rebuild(snapshot, bound), request, attempt)
         self.charge(request)
         instance = self.restore(snapshot, bound, replacements)
+        self.copied += self._restored_items
         is_copy = self.copies and snapshot.instance is not None
         before = None if is_copy else find_form(instance, is_ordered=True)
         if replacements and not is_copy:
@@ -446,13 +359,13 @@ class Runner:
             advice = "give any_of() fewer options, and let replies show the system's choices"
             raise TooManyCasesError(f"{self._format_call(request)} has more than {MOST_RUNS:,} possible outcomes: {advice}")
 
-    def call(self, instance: Any, request: Request, attempt: Attempt | None, watch: _CallWatch | None = None) -> Run:
+    def call(self, instance: Any, request: Request, attempt: Attempt | None, watch: CallWatch | None = None) -> Run:
         """Run a method on an instance, which it may change."""
         run = Run(instance, attempt or _NO_CHOICES)
         method = getattr(instance, request.function)
         token = CURRENT.set(attempt)
         try:
-            result = method(**request.keywords) if watch is None else _call_watched(partial(method, **request.keywords), watch)
+            result = method(**request.keywords) if watch is None else call_watched(partial(method, **request.keywords), watch)
             run.result = result if type(result) in SCALARS or type(result) is Placeholder else _detach(result)
         except MemoryError:
             raise
@@ -463,7 +376,7 @@ class Runner:
         if run.error is not None:
             is_users = self._is_recorded and not is_installed(type(run.error))
             run.is_refusal = isinstance(run.error, Exception) and (is_users or self.methods.is_refusal(request.function, run.error))
-            run.place = _locate_error(run.error)
+            run.place = locate_error(run.error)
             run.error.__traceback__ = None  # its frames would keep the search's states alive
         elif watch is not None:
             run.place = watch.returned
@@ -499,21 +412,6 @@ class Runner:
             place = locate(getattr(self._kind, request.function, None))
         state = self.format_state(snapshot)
         raise SpecificationError(f"the model is faulty: {self._format_call(request)}{place} {problem}.  The state was {state:.500}")
-
-
-def _call_watched(function: Callable[[], Any], watch: _CallWatch) -> Any:
-    if sys.getprofile() is not None:  # a profiler in C cannot be restored, and the repeated run still finds most faults
-        return function()
-    was_collecting = gc.isenabled()
-    if was_collecting:
-        gc.disable()  # the finalizers of other code's garbage would count as the model's calls
-    sys.setprofile(watch)
-    try:
-        return function()
-    finally:
-        sys.setprofile(None)
-        if was_collecting:
-            gc.enable()
 
 
 def _detach(result: object) -> object:
