@@ -18,7 +18,6 @@ depends on the machine.  A verdict that was cut short by a deadline states that.
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
 from copy import copy
 from dataclasses import dataclass, replace
 from functools import partial
@@ -552,6 +551,8 @@ class _OnlineMonitor(BatchMonitor):
             raise add_scenario_advice(self._linearizable, error) from None
         except (TooManyCasesError, DivergenceError):
             self._witness.fate = WitnessStatus.LOST
+        if self._plain is not None and self._witness.fate is not ALIVE:
+            self._plain.runner.check_first_answers()
         if fate is not ALIVE and fate is WitnessStatus.REFUTED:
             assert isinstance(event, Complete)
             return self._explain_refutation(operation_of(self._invoked[event.operation], event))
@@ -562,9 +563,6 @@ class _OnlineMonitor(BatchMonitor):
         proof = LinearizabilityAnalysis(Status.INVALID, 0, reason="a limit cut the explanation short", stuck=stuck)
         if self._plain is None:  # the witness of a plain class makes guesses, so it has proved nothing
             self._violation = self._linearizable._kp_brief_verdict(proof)
-        else:
-            with suppress(DivergenceError):
-                self._plain.runner.check_first_answers()
         with keep_violation(lambda: self._plain is None):
             verdict = super().finish()
             self._violation = verdict if verdict.status is Status.INVALID else None
@@ -584,6 +582,8 @@ class _OnlineMonitor(BatchMonitor):
             is_accepted = replay_orders(model, self._witness.list_orders())
         except (TooManyCasesError, DivergenceError):
             return False
+        if not is_accepted:
+            model.runner.check_first_answers()
         if model.runner.references.changed:
             check_shared_data(model, [operation_of(each, self._completed.get(number)) for number, each in self._invoked.items()])
         return is_accepted

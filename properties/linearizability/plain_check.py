@@ -96,15 +96,20 @@ def _try_mode(model: PlainModel, operations: Sequence[Operation], budget: int | 
     """Return the analysis in the model's mode, or None if a guess of that mode was wrong."""
     try:
         analysis = analyse(model, operations, budget)
-        if analysis.status is Status.VALID:
+    except (OrderSeenError, ReplayError):
+        analysis = None
+    except DivergenceError:
+        model.runner.check_first_answers()
+        raise
+    if analysis is not None and analysis.status is Status.VALID:
+        with suppress(OrderSeenError):
             if replay_orders(model, analysis.linearizations):
                 return analysis
             if model.per is not None and all(_replay_order(model, order) for order in analysis.linearizations):
                 raise _CoupledKeysError
-    except (OrderSeenError, ReplayError):
-        return None
+        analysis = None
     model.runner.check_first_answers()
-    return None if analysis.status is Status.VALID else analysis
+    return analysis
 
 
 def _replay_order(model: PlainModel, order: Sequence[Operation]) -> bool:

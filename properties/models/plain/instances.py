@@ -26,7 +26,7 @@ __all__ = ["REVERSED", "WATCHED", "CollisionError", "Fingerprinter", "InstanceCo
 
 _is_flat = SCALARS.issuperset
 
-_COPY_HOOKS = frozenset({"__slots__", "__getstate__", "__setstate__", "__reduce__", "__reduce_ex__", "__deepcopy__", "__new__"})
+_COPY_HOOKS = frozenset({"__slots__", "__getstate__", "__setstate__", "__reduce__", "__reduce_ex__", "__deepcopy__", "__new__", "__del__"})
 _ORDERED_METHODS = ("__iter__", "__reversed__", "__repr__", "__or__", "__ror__", "keys", "values", "items", "popitem", "copy")
 _LOOKUP_METHODS = ("__contains__", "__getitem__", "__delitem__", "get", "pop", "setdefault", "discard", "remove")
 _INSERT_METHODS = ("__setitem__", "add")
@@ -155,6 +155,8 @@ class InstanceCopier:
             return new
         if self._shares:
             return value
+        if hasattr(kind, "__del__"):
+            raise copy.Error("an unfinished copy would be finalized")
         if kind is count:  # it cannot be copied from Python 3.14 on
             return self._memo.setdefault(id(value), count(*map(int, re.findall(r"[^(, ]+(?=[,)])", repr(value)))))
         self.items += len(value) if isinstance(value, Sized) else 1
@@ -190,6 +192,7 @@ class Fingerprinter:
     """Makes the hashable form of one object.  Objects with equal forms behave alike, except for what the options ignore.
 
     Args:
+        bound: The values to describe in place of placeholders.
         is_ordered: Whether the order of dicts counts.
         skips_defaults: Whether to leave out the entries that reading a `defaultdict` may have created.
         names_types: Whether classes of one name are the same, because each instance may have defined its own.
@@ -199,7 +202,8 @@ class Fingerprinter:
         containers: Its dicts and sets.
     """
 
-    def __init__(self, *, is_ordered: bool, skips_defaults: bool = False, names_types: bool = False) -> None:
+    def __init__(self, bound: Bindings | None = None, *, is_ordered: bool, skips_defaults: bool = False, names_types: bool = False) -> None:
+        self._bound = bound or {}
         self._names_types = names_types
         self._is_ordered = is_ordered
         self._skips_defaults = skips_defaults
@@ -213,6 +217,8 @@ class Fingerprinter:
         if kind in SCALARS:
             return value  # type: ignore[no-any-return]
         if kind is Placeholder:
+            if self._bound and value in self._bound:
+                return self.describe(self._bound[value], path)
             self.placeholders[value] = None
             return value  # type: ignore[no-any-return]
         if self._names_types and isinstance(value, type | Enum):
@@ -235,7 +241,8 @@ class Fingerprinter:
             self.containers.append(value)
             if _is_flat(map(type, value)):
                 return frozenset(value)
-            return frozenset(Counter(self.describe(item, (path, place)) for place, item in enumerate(value)).items())
+            forms = Counter(self.describe(item, (path, place)) for place, item in enumerate(value))
+            return frozenset(forms) if len(forms) == len(value) else (frozenset(forms.items()),)
         if kind is list or kind is tuple:
             if _is_flat(map(type, value)):
                 return tuple(value)
@@ -255,7 +262,7 @@ class Fingerprinter:
             value = {key: item for key, item in value.items() if self._describe_apart(item) != default}
         build: Callable[[Any], Hashable] = tuple if self._is_ordered else frozenset
         if _is_flat(map(type, value)) and _is_flat(map(type, value.values())):
-            return build(value.items())
+            return len(value), build(value.items())
         keys = [key if type(key) in SCALARS else self.describe(key, (path, place)) for place, key in enumerate(value)]
         pairs = zip(keys, value.values(), strict=True)
         return len(keys), build([(key, item if type(item) in SCALARS else self.describe(item, (path, "at", key))) for key, item in pairs])
@@ -279,10 +286,10 @@ def _take_apart(value: Any) -> object:
     return [list(part) if isinstance(part, Iterator) else part for part in reduced[1:]]
 
 
-def find_form(value: object, **options: bool) -> Hashable:
+def find_form(value: object, bound: Bindings | None = None, **options: bool) -> Hashable:
     """Return the fingerprint of an object in a tuple, or None if a part is hidden or nested too deeply."""
     try:
-        return (Fingerprinter(**options).describe(value),)
+        return (Fingerprinter(bound, **options).describe(value),)
     except MemoryError:
         raise
     except Exception:  # noqa: BLE001  # user code may raise anything

@@ -47,9 +47,10 @@ class Snapshot:
         unequal: Each placeholder, with the values and the placeholders that it is known to differ from.
         smaller: The pairs with a placeholder in which the first value is known to be smaller.
         forms: The fingerprints of the instance so far, with and without the order of dicts.
+        is_hidden: Whether the instance has turned out to have no fingerprint.
     """
 
-    __slots__ = ("forms", "instance", "placeholders", "smaller", "step", "unequal")
+    __slots__ = ("forms", "instance", "is_hidden", "placeholders", "smaller", "step", "unequal")
 
     def __init__(
         self,
@@ -61,11 +62,13 @@ class Snapshot:
     ) -> None:
         self.instance, self.step, self.placeholders, self.unequal, self.smaller = instance, step, placeholders, unequal, smaller
         self.forms: dict[bool, Hashable] = {}
+        self.is_hidden = False
 
     def describe(self, *, is_ordered: bool) -> Hashable:
         """Return the fingerprint of the instance.  Without one, return the step, which equals no other."""
         if is_ordered not in self.forms:
             form = None if self.instance is None else find_form(self.instance, is_ordered=is_ordered)
+            self.is_hidden = form is None
             self.forms[is_ordered] = form or self.step
         return self.forms[is_ordered]
 

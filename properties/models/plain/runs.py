@@ -92,17 +92,11 @@ class Run:
 
     def summarize_answer(self, bound: Bindings | None = None) -> Hashable:
         """Return a value that is equal for runs with the same answer, after binding more placeholders."""
-        return type(self.error).__name__, _find_bound_form(self.result, bound, names_types=True)
+        return type(self.error).__name__, find_form(self.result, bound, is_ordered=False, names_types=True)
 
     def summarize(self, bound: Bindings | None = None) -> tuple[Hashable, Hashable]:
         """Return the same for the answer and the effect.  The effect is None if the instance has no fingerprint."""
-        return self.summarize_answer(bound), _find_bound_form(self.instance, bound) if self.error is None else ()
-
-
-def _find_bound_form(value: object, bound: Bindings | None, *, names_types: bool = False) -> Hashable:
-    with suppress(Exception):  # user code may raise anything
-        return find_form(InstanceCopier(bound, {}).copy(value) if bound else value, is_ordered=False, names_types=names_types)
-    return None
+        return self.summarize_answer(bound), find_form(self.instance, bound, is_ordered=False) if self.error is None else ()
 
 
 def _list_answers(runs: Iterable[Run]) -> set[Hashable]:
@@ -259,12 +253,13 @@ class Runner:
                     raise DivergenceError(f"{self._format_call(request)} has given two answers in one state")
             self._replay_credit += _REPLAYED_PER_AUDIT
             depth = snapshot.step.depth if snapshot.step else 0
-            if self.copies and (audits or depth <= self._replay_credit):
+            is_replayed = self.copies and (audits or depth <= self._replay_credit)
+            if is_replayed:
                 self._replay_credit -= depth
                 if not self._is_repeated(snapshot, request, bound, answers):
                     raise DivergenceError(f"{self._format_call(request)} gives another answer on a copy than on a new instance")
-                if number <= FIRST_AUDITS:
-                    self._first_answers.append((snapshot, request, bound, answers))
+            if number <= FIRST_AUDITS and (is_replayed or not self.copies):
+                self._first_answers.append((snapshot, request, bound, answers))
         return runs
 
     def _is_repeated(self, snapshot: Snapshot, request: Request, bound: Bindings, answers: set[Hashable]) -> bool:
@@ -278,8 +273,9 @@ class Runner:
         """Raise `SpecificationError` if a new instance no longer gives an answer that one has given at the start of the check."""
         self.limit = self.count + MOST_RUNS
         for snapshot, request, bound, answers in self._first_answers:
-            if not self._is_repeated(snapshot, request, bound, answers):
-                self.reject_unrepeatable(snapshot, request, "gives different answers")
+            with suppress(DivergenceError):  # an earlier call has changed its answer, which its own entry shows
+                if not self._is_repeated(snapshot, request, bound, answers):
+                    self.reject_unrepeatable(snapshot, request, "gives different answers")
 
     def _run_paths(
         self,
@@ -320,20 +316,20 @@ class Runner:
         if replays:
             return self.call(self._rebuild(snapshot, bound), request, attempt)
         self.charge(request)
+        if snapshot.is_hidden:  # later states would fail in the same way, which is slow if they are nested too deeply
+            self.copies = self._merges = False
         instance = self.restore(snapshot, bound, replacements)
         self.copied += self._restored_items
-        is_copy = self.copies and snapshot.instance is not None
-        before = None if is_copy else find_form(instance, is_ordered=True)
-        if replacements and not is_copy:
-            instance = self._replace_containers(instance, before, replacements, attempt)
+        if replacements and (not self.copies or snapshot.instance is None):
+            instance = self._replace_containers(instance, replacements, attempt)
         run = self.call(instance, request, attempt, watch)
-        if run.is_refusal:
-            self._check_refusal(snapshot, request, run, snapshot.describe(is_ordered=True) if is_copy and not bound else before)
+        if run.is_refusal and self._merges:
+            self._check_refusal(snapshot, request, run)
         return run
 
-    def _replace_containers(self, instance: Any, form: Hashable, replacements: Mapping[type, type], attempt: Attempt) -> Any:
+    def _replace_containers(self, instance: Any, replacements: Mapping[type, type], attempt: Attempt) -> Any:
         """Return a replayed instance with other container types, if that keeps its fingerprint.  Otherwise assume the worst use."""
-        if form is not None and self._merges:
+        if self._merges and (form := find_form(instance, is_ordered=True)):
             with suppress(RecursionError):
                 replaced = InstanceCopier({}, replacements, shares=True).copy(instance)
                 if find_form(replaced, is_ordered=True) == form:
@@ -341,14 +337,17 @@ class Runner:
         attempt.has_seen_order = attempt.has_listed_keys = True
         return instance
 
-    def _check_refusal(self, snapshot: Snapshot, request: Request, run: Run, before: Hashable) -> None:
+    def _check_refusal(self, snapshot: Snapshot, request: Request, run: Run) -> None:
         """Reject a model that changes its state before a refusal.  Reading a `defaultdict` is no change."""
-        after = find_form(run.instance, is_ordered=True)
-        if after is None or after == before:
+        first, after = run.attempt, find_form(run.instance, is_ordered=True)
+        if after is None or after == snapshot.describe(is_ordered=True):
             return
-        original = self.restore(snapshot, run.attempt.bound)
-        self._refusals_add_defaults |= after != find_form(original, is_ordered=True)
-        if len({find_form(each, is_ordered=True, skips_defaults=True) for each in (original, run.instance)}) > 1:
+        instance = self.restore(snapshot, first.bound)  # two instances may differ in a sentinel, so compare one with itself
+        exact, loose = (find_form(instance, is_ordered=True, skips_defaults=skips) for skips in (False, True))
+        again = Attempt(first.label, first.taken, first.bound, first.path, snapshot.smaller, tries_orders=first.tries_orders)
+        self.call(instance, request, again)
+        self._refusals_add_defaults |= exact != find_form(instance, is_ordered=True)
+        if loose != find_form(instance, is_ordered=True, skips_defaults=True):
             problem = f"changes the state and then {run.describe_answer()}{run.place}"
             self.reject(snapshot, request, f"{problem}: a refusal has no effect, so check first, or return the error as a result", "")
 

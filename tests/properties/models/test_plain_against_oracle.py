@@ -1,11 +1,13 @@
 """Plain classes get the verdict of a brute-force check, on small histories with lost replies, refusals and chosen values.
 
 The oracle tries every order, every subset of the lost calls, and every id from a small domain.  It has no placeholders and merges no states.
+Each history is also checked with a variant of the class that has a lock, an alias or a closure.
 """
 
 import copy
 import os
-from collections import Counter
+import threading
+from collections import Counter, defaultdict
 from random import Random
 
 import pytest
@@ -91,6 +93,42 @@ CONCRETE = define_models(lambda unlike=(): choose(each for each in DOMAIN if eac
 MODELS = define_models(any_value, any_of)
 
 
+def with_lock(kind):
+    class Locked(kind):
+        def __init__(self):
+            super().__init__()
+            self.lock = threading.Lock()
+
+    return Locked
+
+
+def with_alias(kind):
+    class Aliased(kind):
+        def __init__(self):
+            super().__init__()
+            self.take = self.items.pop
+
+        def remove(self, key):
+            if key not in self.items:
+                raise Missing
+            return self.take(key)
+
+    return Aliased
+
+
+def with_closure(kind):
+    class Closing(kind):
+        def __init__(self):
+            super().__init__()
+            self.answers = defaultdict(lambda: kind.size(self))  # a copy of the dict keeps the first instance
+
+        def size(self):
+            self.answers[None]
+            return self.answers.pop(None)
+
+    return Closing
+
+
 def list_outcomes(instance, function, argument, answers=()):
     """Yield the answer and the next instance for each combination of choices."""
     after = copy.copy(instance)
@@ -157,8 +195,9 @@ def test_a_plain_class_gets_the_verdict_of_brute_force(name):
     for seed in range(CASES):
         history = draw_history(CONCRETE[name], Random(seed))
         wanted = Status.VALID if is_linearizable(CONCRETE[name](), history.operations) else Status.INVALID
-        prop = Linearizable(MODELS[name])
-        for verdict in (prop.judge(history.operations), verdict_of(prop, history)):
-            assert verdict.status is wanted, (seed, str(verdict), [each.describe() for each in history.operations])
+        for kind in (MODELS[name], Random(seed).choice([with_lock, with_alias, with_closure])(MODELS[name])):
+            prop = Linearizable(kind)
+            for verdict in (prop.judge(history.operations), verdict_of(prop, history)):
+                assert verdict.status is wanted, (seed, str(verdict), [each.describe() for each in history.operations])
         seen[wanted] += 1
     assert min(seen[Status.VALID], seen[Status.INVALID]) >= CASES // 12

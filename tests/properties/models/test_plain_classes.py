@@ -166,15 +166,6 @@ def test_check_takes_a_class_a_property_and_a_reference(tmp_path):
     assert killpoint.check(record(BOOK, ("guest", 1, "ann")), Linearizable(Rooms, per="room")).status is Status.VALID
 
 
-SHARED = []
-TOTAL = 0
-
-
-def add_to_global(self):
-    global TOTAL  # noqa: PLW0603
-    TOTAL += 1
-
-
 def change_and_refuse(self):
     self.names.add("c")
     raise Taken
@@ -183,14 +174,9 @@ def change_and_refuse(self):
 @pytest.mark.parametrize(
     ("method", "words"),
     [
-        (lambda self: SHARED.append(1), "changes SHARED, which all instances share"),
-        (lambda self: self.table.update(a=1), "changes Faulty.table, which all instances share"),
-        (add_to_global, "changes TOTAL"),
         (lambda self: uuid.uuid4() and None, r"calls urandom\(\) \(test_plain_classes.py:\d+\)"),
         (lambda self: random.random() and None, r"calls random\(\)"),
         (lambda self: random.Random().random() and None, r"calls seed\(\)"),
-        (lambda self: setattr(self, "undo", lambda: self.names.clear()), "refers to data that copies would share"),  # noqa: PLW0108
-        (lambda self: setattr(self, "insert", self.names.add), "refers to data that copies would share"),
         (lambda self: time.time() and None, r"calls time\(\)"),
         (lambda self: time.strftime("%Y") and None, r"calls strftime\(\)"),
         (lambda self: time.localtime() and None, r"calls localtime\(\)"),
@@ -369,15 +355,6 @@ def test_a_lost_id_may_equal_a_value_that_the_model_looks_up_later(container, lo
 def test_the_type_or_text_of_a_lost_id_decides_nothing(inspect_id):
     model = define_watch_list(dict, lambda ids, _: any(map(inspect_id, ids)))
     assert judge(model, ("open", None, LOST), ("is_open", None, True)).status is not Status.INVALID
-
-
-def test_an_object_that_cannot_be_copied_is_an_error_in_any_call():
-    class Lazy:
-        def keep(self, number):
-            self.kept = (each for each in ()) if number == 5 else number
-
-    with pytest.raises(SpecificationError, match="a generator in the model cannot be copied"):
-        judge(Lazy, *[("keep", number, None) for number in range(7)])
 
 
 def test_a_property_is_no_operation():

@@ -1,0 +1,76 @@
+"""Which failures of a recorded history are refusals of a plain class."""
+
+import queue
+
+import pytest
+from test_plain_classes import BOOK, Rooms, judge, record
+from test_plain_replays import judge_both, overlap
+
+import killpoint
+from killpoint.properties import Complete, History, Invoke
+
+
+def fail(function, argument, error, *before):
+    """Return a history that ends with a failure."""
+    number = len(before)
+    ending = Complete(2 * number + 1, number, "last", number, "fail", None, error)
+    return History([*record(*before), Invoke(2 * number, number, "last", number, function, argument), ending])
+
+
+class Shelf:
+    def __init__(self):
+        self.books = {}
+
+    def put(self, place):
+        self.books[place] = "book"
+
+    def get(self, place):
+        return self.books[place]
+
+
+PUT = ("put", 1, None)
+
+
+@pytest.mark.parametrize(("place", "status"), [(1, "invalid"), (2, "valid")])
+def test_an_exception_counts_although_the_model_does_not_name_it(place, status):
+    assert judge_both(Shelf, fail("get", place, f"KeyError: {place}", PUT)) == status
+
+
+def test_an_exception_of_a_library_counts():
+    class Tray:
+        def __init__(self):
+            self.items = queue.Queue(1)
+
+        def put(self, item):
+            self.items.put_nowait(item)
+
+    assert [judge(Tray, PUT, ("put", 2, answer)).status for answer in (queue.Full, queue.Empty)] == ["valid", "unknown"]
+
+
+def test_an_exception_that_only_a_wrong_order_causes_is_no_fault():
+    assert judge_both(Shelf, overlap(("get", 1, "book"), PUT)) == "valid"
+
+
+@pytest.mark.parametrize("error", ["Taken", "Taken by ann", "hotel.Taken(1)", "('Taken', 1)", ":Taken", "<class 'hotel.Taken'>"])
+def test_the_leading_name_of_an_error_decides(error):
+    assert [judge_both(Rooms, fail("book", (room, "bob"), error, BOOK)) for room in (1, 2)] == ["valid", "invalid"]
+
+
+@pytest.mark.parametrize("error", ["Occupied", "TakenAway: 1", "KeyError: 1", "room is taken", "RoomUnavailable", "409"])
+def test_a_failure_that_may_be_a_refusal_makes_a_pass_unknown(error):
+    history = fail("book", (2, "bob"), error, BOOK)
+    assert judge_both(Rooms, history) == "unknown"
+    assert "raise an exception of that name" in killpoint.check(history, Rooms).reason
+    assert judge_both(Rooms, fail("book", (2, "bob"), error, BOOK, BOOK)) == "invalid"
+
+
+@pytest.mark.parametrize("error", [None, "failed", "Failed: anything", "TimeoutError", "timed-out", "no-leader", "503 Service Unavailable"])
+def test_a_failure_that_a_fault_caused_is_dropped(error):
+    assert judge_both(Rooms, fail("book", (2, "bob"), error, BOOK)) == "valid"
+
+
+@pytest.mark.medium
+def test_the_file_of_a_model_may_have_the_name_of_a_standard_module(tmp_path):
+    source = tmp_path / "colorsys.py"
+    source.write_text("class Dry(Exception): ...\nclass Pen:\n    def draw(self, cm):\n        if cm > 99:\n            raise Dry\n")
+    assert killpoint.check(fail("draw", 1, "Dry", ("draw", 1, None)), f"{source}:Pen").status == "invalid"

@@ -1,0 +1,337 @@
+"""A plain class's verdict is that of a new instance, whether or not the class can be copied."""
+
+import copy
+import enum
+import functools
+import itertools
+import queue
+import sqlite3
+import threading
+from collections import defaultdict, namedtuple
+from dataclasses import dataclass
+from types import SimpleNamespace
+
+import pytest
+from test_plain_classes import LOST, Taken, judge, record
+
+import killpoint
+from killpoint import any_of, any_value
+from killpoint.properties import Complete, History, Invoke, Linearizable, SpecificationError, verdict_of
+
+
+def overlap(first, second, *later):
+    """Return the history of two overlapping calls, and then of calls in sequence."""
+    events = list(record(first, second, *later))
+    done, begun = events[1:3]
+    events[1] = Invoke(1, 0, begun.process, begun.operation, begun.function, begun.argument)
+    events[2] = Complete(2, 0, done.process, done.operation, done.outcome, done.result)
+    return History(events)
+
+
+def judge_both(model, history):
+    verdict = Linearizable(model).judge(history.operations)
+    assert verdict_of(Linearizable(model), history).status is verdict.status
+    return verdict.status
+
+
+class Line:
+    def __init__(self):
+        self.names = []
+
+    def join(self, name):
+        self.names.append(name)
+
+    def serve(self):
+        return self.names.pop(0) if self.names else None
+
+
+class LockedLine(Line):
+    def __init__(self):
+        super().__init__()
+        self.changed = threading.Condition()
+
+
+class BoundLine(Line):
+    def __init__(self):
+        super().__init__()
+        self.add = self.names.append
+
+    def join(self, name):
+        self.add(name)
+
+
+class LateLine(Line):
+    def join(self, name):
+        self.names.append(name)
+        self.waiting = (each for each in self.names)
+
+
+class CachedLine(Line):
+    def __init__(self):
+        super().__init__()
+        self.first = functools.cache(lambda: self.names[0] if self.names else None)
+
+    def serve(self):
+        self.first.cache_clear()
+        name = self.first()
+        del self.names[:1]
+        return name
+
+
+class QueuedLine:
+    def __init__(self):
+        self.names = queue.SimpleQueue()
+
+    def join(self, name):
+        self.names.put(name)
+
+    def serve(self):
+        return None if self.names.empty() else self.names.get()
+
+
+class StoredLine:
+    def __init__(self):
+        self.db = sqlite3.connect(":memory:")
+        self.db.execute("CREATE TABLE line (name)")
+
+    def __del__(self):
+        self.db.close()
+
+    def join(self, name):
+        self.db.execute("INSERT INTO line VALUES (?)", (name,))
+
+    def serve(self):
+        rows = self.db.execute("SELECT rowid, name FROM line LIMIT 1").fetchall()
+        self.db.executemany("DELETE FROM line WHERE rowid = ?", [row[:1] for row in rows])
+        return rows[0][1] if rows else None
+
+
+class NumberedLine(Line):
+    numbers = itertools.count()
+
+    def __init__(self):
+        super().__init__()
+        self.number, self.nobody = next(self.numbers), object()
+
+
+@pytest.mark.parametrize("model", [LockedLine, BoundLine, LateLine, CachedLine, QueuedLine, StoredLine, NumberedLine])
+def test_a_class_need_not_be_copyable(model):
+    def check(*served):
+        return judge_both(model, overlap(("join", "a", None), ("join", "b", None), *[("serve", None, name) for name in served]))
+
+    assert [check("a", "b", None), check("b", "a"), check("a", "a"), check("b", None)] == ["valid", "valid", "invalid", "invalid"]
+
+
+@pytest.mark.parametrize("make", [lambda self: lambda: len(self.numbers), lambda self: itertools.count().__next__])
+def test_the_factory_of_a_defaultdict_may_have_state(make):
+    class Numbers:
+        def __init__(self):
+            self.numbers = defaultdict(make(self))
+
+        def of(self, name):
+            return self.numbers[name]
+
+    assert [judge(Numbers, ("of", "a", 0), ("of", "b", second)).status for second in (1, 0)] == ["valid", "invalid"]
+
+
+class Tally:
+    def __init__(self):
+        self.total = 0
+        self.totals = defaultdict(lambda: self.total)
+
+    def put(self, total):
+        self.total = total
+
+    def read(self, name):
+        return self.totals[name]
+
+
+@pytest.mark.parametrize(("answer", "status"), [(20, "valid"), (0, "invalid")])
+def test_a_wrong_copy_decides_nothing_after_the_first_runs(answer, status):
+    early = [("read", name, 0) for name in range(10)]
+    assert judge(Tally, *early, ("put", 20, None), ("read", "late", answer)).status == status
+
+
+def test_a_wrong_copy_is_noticed_in_an_order_that_is_not_reported():
+    assert judge_both(Tally, overlap(("put", 1, None), ("put", 2, None), ("read", "a", 1))) == "valid"
+
+
+@pytest.mark.medium
+def test_a_state_may_be_too_deep_to_copy():
+    class Undo:
+        newest = None
+
+        def save(self, value):
+            before, self.newest = self.newest, SimpleNamespace(value=value, before=self.newest)
+            return before and before.value
+
+    saves = [("save", value, value - 1 or None) for value in range(1, 260)]
+    check = Linearizable(Undo).judge
+    assert [check(record(*saves, ("save", 0, last)).operations).status for last in (259, 7)] == ["valid", "invalid"]
+
+
+def test_replays_spend_the_budget_and_the_verdict_says_so():
+    joins = [("join", number, LOST) for number in range(8)]
+    verdict = Linearizable(QueuedLine, budget=3000).judge(record(*joins, ("serve", None, "nobody")).operations)
+    assert verdict.status == "unknown"
+    assert "QueuedLine cannot be copied" in verdict.reason
+    assert "FifoQueue" in verdict.reason
+
+
+def test_a_refusal_leaves_no_default_behind():
+    def nest():
+        return defaultdict(nest)
+
+    class Grants:
+        def __init__(self):
+            self.roles = nest()
+
+        def revoke(self, user):
+            if not self.roles[user]:
+                raise Taken
+
+        def count(self):
+            return len(self.roles)
+
+    assert [judge(Grants, ("revoke", "a", Taken), ("count", None, count)).status for count in (0, 1)] == ["valid", "invalid"]
+
+
+def test_a_replay_picks_the_same_object_of_a_set():
+    class Job:
+        def __init__(self, number):
+            self.number = number
+
+    class Jobs:
+        def __init__(self):
+            self.ready = {Job(number) for number in range(5)}
+
+        def claim(self):
+            self.ready.remove(job := any_of(self.ready))
+            return job.number
+
+    def check(*numbers):
+        return judge(Jobs, *[("claim", None, number) for number in numbers]).status
+
+    assert (check(3, 0, 4, 1), check(3, 0, 3)) == ("valid", "invalid")
+
+
+@pytest.mark.parametrize(("second", "status"), [(2, "valid"), (1, "invalid")])
+def test_unlike_counts_across_the_keys_of_per(second, status):
+    class Cloakroom:
+        def __init__(self):
+            self.tokens = {}
+
+        def leave(self, guest):
+            self.tokens[guest] = any_value(unlike=self.tokens.values())
+            return self.tokens[guest]
+
+    assert judge(Cloakroom, ("leave", "a", 1), ("leave", "b", second), per="guest").status == status
+
+
+def define_store(where):
+    rows = {}
+
+    class Table:
+        items = {}  # noqa: RUF012
+
+    class Store:
+        items = {}  # noqa: RUF012
+
+        def __init__(self, given={}):  # noqa: B006
+            self.rows = {"closure": rows, "class": self.items, "other class": Table.items, "default": given}[where]
+
+        def put(self, key):
+            self.rows[key] = True
+
+        def has(self, key):
+            return key in self.rows
+
+    return Store
+
+
+@pytest.mark.parametrize("where", ["closure", "class", "other class", "default"])
+@pytest.mark.parametrize("check", [lambda prop, history: prop.judge(history.operations), verdict_of])
+def test_state_that_instances_share_is_a_fault(where, check):
+    put, miss = ("put", 1, None), ("has", 1, False)
+    for history in (record(miss, put), record(put, ("has", 1, True)), overlap(put, miss)):
+        with pytest.raises(Exception, match=r"Store\.has\(key=1\).* on two new instances.* which all instances share"):
+            check(Linearizable(define_store(where)), history)
+
+
+def test_shared_state_from_an_earlier_check_causes_no_violation():
+    store = define_store("class")
+    assert judge(store, ("put", 1, None)).status == "valid"
+    with pytest.raises(SpecificationError, match=r"changes Store\.items"):
+        judge(store, ("has", 1, False))
+
+
+@pytest.mark.parametrize("change", [lambda value: value + 1, lambda value: 1])
+def test_a_shared_number_is_a_fault(change):
+    value = 0
+
+    class Register:
+        def bump(self):
+            nonlocal value
+            value = change(value)
+
+        def read(self):
+            return value
+
+    with pytest.raises(SpecificationError, match="on two new instances"):
+        judge(Register, ("read", None, 0), ("bump", None, None), ("read", None, 1))
+
+
+def test_a_cache_that_instances_share_is_no_fault():
+    class Right(enum.Flag):
+        READ = 1
+        WRITE = 2
+
+    @dataclass
+    class Grant:
+        rights: Right
+
+    squares = {}
+
+    class Rights:
+        def __init__(self):
+            self.grant, self.answer = Grant(Right.READ), namedtuple("Answer", "square")  # noqa: PYI024
+
+        def add(self, bit):
+            self.grant = copy.copy(self.grant)
+            self.grant.rights |= Right(bit)
+            return self.answer(squares.setdefault(self.grant.rights, self.grant.rights.value**2))
+
+    assert [judge(Rights, ("add", 2, (answer,))).status for answer in (9, 4)] == ["valid", "invalid"]
+
+
+def answer_with(result):
+    return type("Constant", (), {"get": lambda self: result})
+
+
+def test_a_numpy_result_is_compared_or_refused():
+    numpy = pytest.importorskip("numpy")
+    assert [judge(answer_with(numpy.arange(2)), ("get", None, (0, last))).status for last in (1, 2)] == ["valid", "invalid"]
+    with pytest.raises(SpecificationError, match="cannot be compared"):
+        judge(answer_with([numpy.arange(2)]), ("get", None, ((0, 1),)))
+
+
+@pytest.mark.parametrize("package", ["attrs", "pydantic"])
+def test_an_object_of_attrs_or_pydantic_matches_its_dict(package):
+    module = pytest.importorskip(package)
+    kind = module.make_class("Seat", ["row"]) if package == "attrs" else module.create_model("Seat", row=(int, ...))
+    assert [judge(answer_with([kind(row=1)]), ("get", None, ((("row", row),),))).status for row in (1, 2)] == ["valid", "invalid"]
+
+
+def test_a_model_that_fails_on_a_converted_argument_names_keep_types():
+    class Size(enum.Enum):
+        SMALL = 1
+
+    class Menu:
+        def order(self, size):
+            return size.name
+
+    log = killpoint.Recorder()
+    with log.call("c1", "order", Size.SMALL) as attempt:
+        attempt.result = "SMALL"
+    with pytest.raises(Exception, match="keep_types=True"):
+        killpoint.check(log, Menu)
