@@ -3,11 +3,12 @@
     python -m benchmarks.histories.plain_models [--calls 1000]
 
 Three clients call a correct server, and 2 % of the replies are lost.  Half of those calls take effect.  The table shows the best of three
-times for the monitor of a run, and for the check of a recorded history.
+times for the monitor of a run, and for the check of a recorded history.  The last class cannot be copied.
 """
 
 from __future__ import annotations
 
+import threading
 import time
 from collections.abc import Callable
 from contextlib import suppress
@@ -92,6 +93,14 @@ class Folder:
     def listing(self) -> dict[int, int]:
         """Return all files."""
         return self.files
+
+
+class LockedFolder(Folder):
+    """A `Folder` whose states must be replayed."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.lock = threading.Lock()
 
 
 class ByHand(Specification):
@@ -218,7 +227,8 @@ def main() -> None:
     parser.add_argument("--calls", type=int, default=1000, help="the calls of each history")
     calls = parser.parse_args().calls
     table = Table("model", "check", "by hand, ms", "plain, ms", "ratio", "verdicts")
-    for kind, per, by_hand in ((Seats, "seat", SeatsByHand()), (Accounts, None, AccountsByHand()), (Folder, None, FolderByHand())):
+    models = [(Seats, "seat", SeatsByHand()), (Accounts, None, AccountsByHand())]
+    for kind, per, by_hand in (*models, (Folder, None, FolderByHand()), (LockedFolder, None, FolderByHand())):
         history = draw_history(kind, calls, Random(1))
         pair = Linearizable(by_hand), Linearizable(kind, per=per)
         monitors = [partial(verdict_of, prop, history) for prop in pair]

@@ -107,7 +107,12 @@ def _list_captured(value: object) -> list[Any]:
 
 def _is_constant(value: object) -> bool:
     """Return True unless the object is a function that refers to mutable data."""
-    return all(is_value(each) or _is_shared(type(each)) for each in _list_captured(value))
+    return all(map(_can_share, _list_captured(value)))
+
+
+def _can_share(value: object) -> bool:
+    kind: type = type(value)
+    return is_value(value) or _is_shared(kind)
 
 
 class InstanceCopier:

@@ -98,11 +98,13 @@ def _refill(container: Any, items: Any) -> None:
 
 
 def _find_file(value: Any) -> str:
+    """Return the file of a function, a class or a module, or an empty string."""
     if isinstance(value, FunctionType):
         return value.__code__.co_filename
+    if isinstance(value, ModuleType):
+        return "<frozen>" if value.__name__ in sys.builtin_module_names else str(vars(value).get("__file__"))
     module = sys.modules.get(value.__module__)
-    is_listed = getattr(module, value.__name__, None) is value
-    return str(getattr(module, "__file__", "<frozen")) if is_listed and value.__module__ != "__main__" else ""
+    return _find_file(module) if getattr(module, value.__name__, None) is value else ""
 
 
 def _list_attributes(kind: type) -> Iterator[tuple[str, object]]:
@@ -121,7 +123,8 @@ def _list_variables(function: object) -> Iterator[tuple[str, object]]:
         value = function.__globals__.get(name, vars(builtins).get(name))
         yield name, value
         if isinstance(value, ModuleType):
-            yield from ((f"{name}.{each}", vars(value).get(each)) for each in names)
+            wanted = type if is_standard(_find_file(value)) else object  # `sys.modules` is not the model's
+            yield from ((f"{name}.{each}", found) for each in names if isinstance(found := vars(value).get(each), wanted))
     for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
         with suppress(ValueError):  # the variable is not assigned
             yield name, cell.cell_contents

@@ -82,7 +82,7 @@ class _Repetition(Attempt):
 
     def __init__(self, first: Attempt, values: Bindings) -> None:
         smaller = [tuple(values.get(each, each) for each in pair) for pair in first.smaller]  # type: ignore[call-overload]
-        super().__init__(first.label, (), {}, (), smaller)  # type: ignore[arg-type]
+        super().__init__(first.label, (), {}, (), smaller)
         self._values = values
         self._created = iter(first.created)
         self._picks = iter(first.picks)

@@ -2,7 +2,7 @@
 
 Every run is checked for a change before a refusal.  An **audit** also watches the calls of clocks and random sources, repeats the run
 with its sets reversed, and compares a copy's answer with that of a replayed state.  The first runs of each method are audited, then a
-sample, and all runs on copies that confirm a violation.
+sample, and all runs on copies that confirm a violation.  After many calls, only some audits replay.
 """
 
 from __future__ import annotations
@@ -30,8 +30,8 @@ __all__ = ["DivergenceError", "Run", "Runner", "Shortcut", "TooManyCasesError"]
 FIRST_AUDITS, AUDIT_INTERVAL = 3, 128
 """Most faults show in a method's first runs.  An audit costs about ten runs, so the sample adds under a tenth."""
 
-_REPLAYED_PER_AUDIT = 100
-"""The calls that each audit may replay, which about doubles its cost.  Audits save them up for a longer replay."""
+_ALWAYS_REPLAYED, _REPLAYED_PER_AUDIT = 100, 10
+"""Replaying 100 calls about doubles the cost of an audit.  Deeper states are sampled, or a check would take quadratic time."""
 
 _ITEMS_PER_CALL = 8
 """The items that could be copied in the time of one replayed call."""
@@ -253,9 +253,9 @@ class Runner:
                     raise DivergenceError(f"{self._format_call(request)} has given two answers in one state")
             self._replay_credit += _REPLAYED_PER_AUDIT
             depth = snapshot.step.depth if snapshot.step else 0
-            is_replayed = self.copies and (audits or depth <= self._replay_credit)
+            is_replayed = self.copies and (audits or depth <= max(self._replay_credit, _ALWAYS_REPLAYED))
             if is_replayed:
-                self._replay_credit -= depth
+                self._replay_credit = max(self._replay_credit - depth, 0)
                 if not self._is_repeated(snapshot, request, bound, answers):
                     raise DivergenceError(f"{self._format_call(request)} gives another answer on a copy than on a new instance")
             if number <= FIRST_AUDITS and (is_replayed or not self.copies):

@@ -156,7 +156,7 @@ def test_a_wrong_copy_is_noticed_in_an_order_that_is_not_reported():
     assert judge_both(Tally, overlap(("put", 1, None), ("put", 2, None), ("read", "a", 1))) == "valid"
 
 
-@pytest.mark.medium
+@pytest.mark.smoke
 def test_a_state_may_be_too_deep_to_copy():
     class Undo:
         newest = None
