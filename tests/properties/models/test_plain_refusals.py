@@ -71,6 +71,6 @@ def test_a_failure_that_a_fault_caused_is_dropped(error):
 
 @pytest.mark.medium
 def test_the_file_of_a_model_may_have_the_name_of_a_standard_module(tmp_path):
-    source = tmp_path / "colorsys.py"
+    source = tmp_path / "tabnanny.py"
     source.write_text("class Dry(Exception): ...\nclass Pen:\n    def draw(self, cm):\n        if cm > 99:\n            raise Dry\n")
     assert killpoint.check(fail("draw", 1, "Dry", ("draw", 1, None)), f"{source}:Pen").status == "invalid"
