@@ -411,10 +411,15 @@ def _check_specification(
         verdict = _add_line_numbers(_check_weaker(weaker, specification, given, timeout), history, path)
         return Examined(verdict, history, given, specification, weaker=weaker)
     with Limits(timeout) as limits:
-        if isinstance(specification, PlainModel):  # a picture needs the same refusals
-            specification = learn_refusals(specification, given)
         linearizable = Linearizable(specification, budget=None, places=_make_locator(path, history))
-        verdict = linearizable.judge(given, limits.expired, fast=True)
+        try:
+            if isinstance(specification, PlainModel):  # a picture needs the same refusals
+                specification = learn_refusals(specification, given)
+                linearizable = replace(linearizable, specification=specification)
+            verdict = linearizable.judge(given, limits.expired, fast=True)
+        except Interrupted as stop:  # a plain class also runs before and after the search
+            stop.heard = True
+            return Examined(Verdict(linearizable.name, Status.UNKNOWN, str(stop)), history, given, specification)
         try:
             if verdict.status is Status.INVALID:
                 verdict = add_unwritten_value_hint(

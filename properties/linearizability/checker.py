@@ -162,7 +162,8 @@ def analyse(
         return LinearizabilityAnalysis(
             Status.INVALID, progress.steps, part, reason=why, method=_describe_search(progress.steps), stuck=search.stuck_operation
         )
-    return LinearizabilityAnalysis(Status.UNKNOWN, progress.steps, reason=f"{why}: {progress.describe_progress()}")
+    hints = suggest_search_hints(specification) if isinstance(specification, PlainModel) else ""
+    return LinearizabilityAnalysis(Status.UNKNOWN, progress.steps, reason=f"{why}: {progress.describe_progress()}{hints}")
 
 
 def _analyse(

@@ -17,7 +17,7 @@ from typing import TypeAlias
 
 from ..history import Operation
 from ..models.plain.model import Mode, OrderSeenError, PlainModel
-from ..models.plain.runs import DivergenceError, Shortcut
+from ..models.plain.runs import DivergenceError, Shortcut, TooManyCasesError
 from ..verdict import Status
 from .analysis import LinearizabilityAnalysis
 from .plain_faults import check_independence, check_repeatable, check_shared_data
@@ -47,6 +47,8 @@ def analyse_plain(model: PlainModel, operations: Sequence[Operation], budget: in
         view = model.start(Mode.VIEW, shortcut)
         try:
             analysis = _decide(view, operations, budget, analyse)
+        except TooManyCasesError as error:
+            return LinearizabilityAnalysis(Status.UNKNOWN, 0, reason=f"not decided, because {error}")
         except _CoupledKeysError:
             check_independence(model, operations)
             return analyse_plain(_join_keys(model), operations, budget, analyse)

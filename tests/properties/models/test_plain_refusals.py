@@ -74,3 +74,10 @@ def test_the_file_of_a_model_may_have_the_name_of_a_standard_module(tmp_path):
     source = tmp_path / "tabnanny.py"
     source.write_text("class Dry(Exception): ...\nclass Pen:\n    def draw(self, cm):\n        if cm > 99:\n            raise Dry\n")
     assert killpoint.check(fail("draw", 1, "Dry", ("draw", 1, None)), f"{source}:Pen").status == "invalid"
+
+
+@pytest.mark.medium
+@pytest.mark.real_time
+def test_a_method_that_waits_is_undecided_at_the_timeout():
+    waiting = type("Waiting", (), {"take": lambda self: queue.Queue().get()})
+    assert "not decided within 0.1 s" in killpoint.check(fail("take", None, "Empty"), waiting, timeout=0.1).reason
