@@ -10,11 +10,13 @@ from collections import deque
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from copy import copy
+from enum import Enum
 from functools import lru_cache
 from types import CodeType, FunctionType, ModuleType
 from typing import Any
 from weakref import WeakKeyDictionary
 
+from ...values.kinds import SCALARS
 from .calls import list_refusal_names
 
 __all__ = ["References", "is_installed", "is_standard"]
@@ -47,25 +49,34 @@ class References:
         self.errors: set[str] = set()
         self.changed = _CHANGED.setdefault(kind, {})
         self._modules = {base.__module__ for base in kind.__mro__ if not is_standard(_find_file(base))}
-        self._visited: set[object] = set()
+        self._visited: dict[int, object] = {}
         self._shared: dict[str, Any] = {}
-        self._visit(kind.__name__, kind, is_own=True)
+        with suppress(RecursionError):  # shared data may be nested without limit
+            self._visit(kind.__name__, kind, is_own=True)
 
     def _visit(self, name: str, value: Any, *, is_own: bool) -> None:
         value = value.__func__ if isinstance(value, staticmethod | classmethod) else value
         value = value.fget if isinstance(value, property) else value
-        if isinstance(value, dict | list | set | deque):
-            self._shared[name] = value
-        elif isinstance(value, type) and issubclass(value, BaseException):
+        if type(value) in SCALARS or id(value) in self._visited:
+            return
+        if isinstance(value, type) and issubclass(value, BaseException):
             if is_own:
                 self.errors.update(list_refusal_names(value))
-        elif isinstance(value, type | FunctionType) and value not in self._visited:
-            self._visited.add(value)
-            value = value if isinstance(value, type) else inspect.unwrap(value)
+            return
+        self._visited[id(value)] = value
+        value = inspect.unwrap(value) if isinstance(value, FunctionType) else value
+        if isinstance(value, type | FunctionType):
             is_own = value.__module__ in self._modules
             if is_own or not is_installed(value):
                 for inner in _list_attributes(value) if isinstance(value, type) else _list_variables(value):
                     self._visit(*inner, is_own=is_own)
+        elif isinstance(value, dict | list | set | deque):
+            self._shared[name] = value
+            for place, item in enumerate(list(value.values() if isinstance(value, dict) else value)):
+                if type(item) not in SCALARS:
+                    self._visit(f"item {place} of {name}", item, is_own=False)
+        elif not isinstance(value, Enum | ModuleType) and not is_installed(type(value)) and hasattr(value, "__dict__"):
+            self._visit(name, vars(value), is_own=False)
 
     @contextmanager
     def note_changes(self) -> Iterator[None]:
@@ -114,10 +125,8 @@ def _list_attributes(kind: type) -> Iterator[tuple[str, object]]:
                 yield f"{base.__name__}.{name}", value
 
 
-def _list_variables(function: object) -> Iterator[tuple[str, object]]:
+def _list_variables(function: FunctionType) -> Iterator[tuple[str, object]]:
     """Yield the name and the value of each global, free variable and default argument, and of the attributes of modules."""
-    if not isinstance(function, FunctionType):
-        return
     names = dict.fromkeys(_list_names(function.__code__))
     for name in names:
         value = function.__globals__.get(name, vars(builtins).get(name))

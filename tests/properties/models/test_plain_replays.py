@@ -229,16 +229,21 @@ def test_unlike_counts_across_the_keys_of_per(second, status):
 
 
 def define_store(where):
-    rows = {}
+    rows, start = {}, {"rows": {}}
 
     class Table:
         items = {}  # noqa: RUF012
+
+    table = Table()
+    table.own = {}
 
     class Store:
         items = {}  # noqa: RUF012
 
         def __init__(self, given={}):  # noqa: B006
-            self.rows = {"closure": rows, "class": self.items, "other class": Table.items, "default": given}[where]
+            self.rows = {"closure": rows, "class": self.items, "other class": Table.items, "default": given}.get(where)
+            if self.rows is None:
+                self.rows = table.own if where == "object" else start["rows"]
 
         def put(self, key):
             self.rows[key] = True
@@ -249,7 +254,7 @@ def define_store(where):
     return Store
 
 
-@pytest.mark.parametrize("where", ["closure", "class", "other class", "default"])
+@pytest.mark.parametrize("where", ["closure", "class", "other class", "default", "object", "nested"])
 @pytest.mark.parametrize("check", [lambda prop, history: prop.judge(history.operations), verdict_of])
 def test_state_that_instances_share_is_a_fault(where, check):
     put, miss = ("put", 1, None), ("has", 1, False)
