@@ -28,6 +28,7 @@ import msgspec
 from msgspec import UNSET
 
 from ..properties.history import Observe
+from ..sim.base.run_options import FULL, RunOptions
 from ..sim.base.thread_observer import ThreadObserver, observe_threads
 from ..sim.fault import draw_from_mix
 from ..sim.faults import Kill, RollingRestart
@@ -39,7 +40,7 @@ from ..sim.recording.trace import TraceEvent
 from ..sim.scenario import Scenario
 from ..sim.scenario.intent import read_jobs
 from ..sim.schedule import UNLIMITED, Call, Inject, Noise, Place, Schedule
-from ..sim.session import Session, await_release, run
+from ..sim.session import Session, await_release, execute
 from ..sim.trials.measurements import MeasurementCache
 from ..sim.workload.duration import await_programs, find_returned, is_server
 from .inspection.cost import is_expensive, is_protocol
@@ -330,19 +331,19 @@ class Calibration:
                 return
             remaining -= observation.events
 
-    def run(self, schedule: Schedule, number: int, *, may_cut: bool = True) -> Record:
+    def run(self, schedule: Schedule, number: int, *, may_cut: bool = True, options: RunOptions = FULL) -> Record:
         """Run and check a campaign's schedule.  If it is also the calibration run of that number, observe it, to spare a second run.
 
         With `may_cut`, the schedule keeps to the work limit, unless the scenario decides how long it runs.
         """
         if not may_cut:
-            return run(schedule, self.scenario)
+            return execute(schedule, self.scenario, options)
         most_work = _choose_opening_work(self.scenario.mutant(schedule.mutant))
         if number >= RUNS and most_work < inf:
             most_work = self.most_work
         is_pending = 0 <= number < RUNS and number not in self._observations and schedule.mutant is None
-        if not is_pending or schedule != self._schedules[number].replace(scenario=schedule.scenario):
-            return run_within(schedule, self.scenario, most_work)
+        if not is_pending or options != FULL or schedule != self._schedules[number].replace(scenario=schedule.scenario):
+            return run_within(schedule, self.scenario, most_work, options)
         cache, name = self._open_cache(), f"run {number}"
         if cache is not None and cache.load(name, RunObservation) is not UNSET:
             return run_within(schedule, self.scenario, most_work)

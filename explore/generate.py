@@ -34,7 +34,7 @@ from weakref import WeakKeyDictionary, ref
 
 import msgspec
 
-from ..sim.base.run_options import UNPROBED
+from ..sim.base.run_options import FULL, UNPROBED, RunOptions
 from ..sim.fault import vary_fault
 from ..sim.faults import Flap, Partition, Swizzle
 from ..sim.noise import keyed_integer
@@ -176,11 +176,12 @@ def generate_named(
     arguments: Arguments | None = None,
     may_direct: bool = True,
     without: Collection[str] = (),
+    options: RunOptions = FULL,
 ) -> Generated:
     """Return the same schedule as `generate`, with the names of its nemeses.
 
     `arguments` replaces the pools of argument values.  Without `may_direct`, the default mix leaves out the nemeses that need a run.
-    It also leaves out the main nemeses named in `without`.
+    It also leaves out the main nemeses named in `without`.  A live nemesis runs with `options`.
     """
     scenario._kp_private_hooks().check_nemesis(nemesis)
     calibration = calibrate(scenario)
@@ -196,7 +197,7 @@ def generate_named(
             return _draw_opening(calibration, seed, mutant, budget)[number]
     without = without if may_direct else (*without, *_LIVE_NAMES)
     draw = partial(draw_schedule, calibration, seed, number, mutant=mutant, budget=budget, where=where, nemesis=nemesis, without=without)
-    return draw_in_time(partial(draw, arguments=arguments))
+    return draw_in_time(partial(draw, arguments=arguments, options=options))
 
 
 def draw_schedule(
@@ -210,6 +211,7 @@ def draw_schedule(
     nemesis: str | NemesisLike | None = None,
     arguments: Arguments | None = None,
     without: Collection[str] = _LIVE_NAMES,
+    options: RunOptions = FULL,
 ) -> Generated:
     """Draw one schedule like `generate_named`, but never of an opening.  Live nemeses are left out by default."""
     scenario = calibration.scenario
@@ -217,6 +219,7 @@ def draw_schedule(
         return Generated(own, ())
     ctx = _make_context(calibration, seed, number, mutant, budget, where)
     ctx.calls.arguments = arguments or ctx.calls.arguments
+    ctx.options = options
     schedule = _draw_numbered(ctx, seed, number, budget, nemesis, without)
     if ctx.is_long and ctx.record is not None and ctx.record.failure is None:
         # Only the drawn run is known to need no time to catch up.  Rewrites change it, and so may Hypothesis.  Waiting could hide a failure.
@@ -270,7 +273,7 @@ def _offer_turn(ctx: Context, seed: int, budget: str | None, nemesis: str | Neme
     """Set `ctx.takes_turn`.  The turn is found only if a default nemesis asks, so a user's nemesis pays for no measurement."""
     scenario, mutant, number = ctx.scenario, ctx.header.mutant, ctx.number
     has_own = scenario.mutant(mutant).nemesis is not None
-    left_out = set(without) - {lasting_fault.name}  # a machine plays its reserved numbers itself
+    left_out = set(without) - {lasting_fault.name}  # its numbers go to timed nemeses, so that the other turns keep theirs
     if has_own or nemesis is not None:
         left_out.add(lasting_fault.name)
     if has_own or isinstance(nemesis, str):

@@ -28,12 +28,12 @@ from benchmarks.support.command import Parser, Table, parse_count
 from killpoint import ClusterMachine, Scenario, machine
 from killpoint.explore.support.options import ExploreOptions
 from killpoint.explore.support.workers import Worker
-from killpoint.testing.machines.config import configure
-from killpoint.testing.machines.core import MachineCore
-from killpoint.testing.machines.numbered import explore_numbered
-from killpoint.testing.machines.progress import Progress
-from killpoint.testing.machines.source import MachineSource
-from killpoint.testing.machines.stateful import explore_stateful
+from killpoint.testing.machines.replays.source import MachineSource
+from killpoint.testing.machines.runs.core import MachineCore
+from killpoint.testing.machines.search.config import configure
+from killpoint.testing.machines.search.numbered import explore_numbered
+from killpoint.testing.machines.search.progress import Progress
+from killpoint.testing.machines.search.stateful import explore_stateful
 
 MANY_CORES = 16
 
@@ -57,13 +57,14 @@ def add_rules(tested: type[Scenario]) -> type[ClusterMachine]:
 
 def search(kind: type[MachineCore], options: ExploreOptions, seconds: float, parent: Connection) -> None:
     """Send the number of schedules, the real seconds and this process's CPU seconds of one search."""
-    config = replace(configure(kind, settings(database=None), options, MachineSource(kind, kind)), limit=seconds)
+    config = configure(kind, settings(database=None), options, MachineSource(kind, kind))
+    config = replace(config, length=replace(config.length, limit=seconds))
     began = time.process_time()
     progress = Progress(config, kind.expected(), kind.scenario)
     explore = explore_stateful if kind.is_stateful() else explore_numbered
     if explore(kind, progress) is not None or "jobs" in options.notes:
         raise RuntimeError(f"the search {options.notes.get('jobs', 'has failed')}")
-    parent.send((progress.tally.schedules, progress.seconds, time.process_time() - began))
+    parent.send((progress.tally.schedules, progress.limit.wall_seconds, time.process_time() - began))
 
 
 def measure(kind: type[MachineCore], jobs: int, examples: int, seconds: float) -> tuple[int, float, float]:

@@ -31,10 +31,10 @@ from killpoint.explore.campaign import search
 from killpoint.explore.findings.finding import LIMIT
 from killpoint.explore.shrink import Shrinker
 from killpoint.explore.support.options import ExploreOptions
-from killpoint.testing.machines.config import configure
-from killpoint.testing.machines.progress import Progress
-from killpoint.testing.machines.source import MachineSource
-from killpoint.testing.machines.stateful import explore_stateful
+from killpoint.testing.machines.replays.source import MachineSource
+from killpoint.testing.machines.search.config import configure
+from killpoint.testing.machines.search.progress import Progress
+from killpoint.testing.machines.search.stateful import explore_stateful
 
 
 class Search(NamedTuple):
@@ -75,11 +75,6 @@ def run_search(job: Search, options: argparse.Namespace) -> Search:
 def run_rules(job: Search, options: argparse.Namespace) -> Search:
     """Search with a `ClusterMachine` until the first failure or the limit."""
 
-    class Timed(Progress):
-        @property
-        def seconds(self) -> float:
-            return time.process_time() - began
-
     def own(_state: ClusterMachine) -> None:
         pass
 
@@ -88,9 +83,8 @@ def run_rules(job: Search, options: argparse.Namespace) -> Search:
     chosen = ExploreOptions(seed=job.seed, seed_source="killpoint", examples=sys.maxsize if job.mutant else options.clean)
     config = configure(kind, settings(database=None, phases=[Phase.generate]), chosen, MachineSource(kind, kind))
     if job.mutant:
-        config = replace(config, limit=options.seconds)
-    began = time.process_time()
-    progress = Timed(config, kind.expected())
+        config = replace(config, length=replace(config.length, limit=options.seconds))
+    progress = Progress(config, kind.expected(), kind.scenario)
     failure = explore_stateful(kind, progress)
     return job._replace(found=failure is not None, schedules=progress.tally.schedules, seconds=progress.seconds)
 

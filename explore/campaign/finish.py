@@ -26,7 +26,7 @@ from ..support.catch_up import repeat_with_catch_up
 from .fault_free import find_fault_free_failure, plan_fault_free_run
 from .first_run import check_first_run
 
-__all__ = ["FAULT_FREE", "finish_run", "label_run"]
+__all__ = ["FAULT_FREE", "finish_run", "label_run", "mark_fault_free"]
 
 FAULT_FREE = "hangs without faults"
 """The check that a search owes if it may refuse the reruns without faults."""
@@ -72,12 +72,13 @@ def finish_run(
         return record
     if refuse_fault_free is not None and plan_fault_free_run(scenario, number, record) is not None:
         if reason := refuse_fault_free():
-            return _mark(record, skip(reason, _REMEDY, warn_after=None))
-        record = _mark(record, HELD)
+            return mark_fault_free(record, skip(reason, _REMEDY, warn_after=None))
+        record = mark_fault_free(record, HELD)
     return find_fault_free_failure(scenario, number, record) or record
 
 
-def _mark(record: Record, mark: Mark) -> Record:
+def mark_fault_free(record: Record, mark: Mark) -> Record:
+    """Return a run that says whether its repetition without faults takes place."""
     return replace(record, marks={**record.marks, FAULT_FREE: mark})
 
 

@@ -27,11 +27,13 @@ from functools import partial
 
 from ...properties._support.gc_control import gc_frozen
 from ...sim.activation.patching import rebind_imported_names
+from ...sim.base.run_options import FULL, RunOptions
 from ...sim.record import Record
 from ...sim.recovery import AllowanceSpent, Suspicion, confirm_suspicions, grant_allowance, pause_allowance, report_suspicion
 from ...sim.scenario import Scenario
 from ...sim.scenario.operations import require_sources
 from ...sim.schedule import Schedule
+from ...sim.session import execute as execute_schedule
 from ...sim.session import run
 from ..generate import calibrate, generate_named
 from ..nemeses.base import NemesisLike
@@ -59,6 +61,7 @@ def search(
     stop: Callable[[], bool] = lambda: False,
     defer: Callable[[int], None] | None = None,
     watch: Callable[[int], AbstractContextManager[None]] | None = None,
+    options: RunOptions = FULL,
 ) -> Record | None:
     """Run schedules `first` to `examples - 1`, and return the first failing record or None.
 
@@ -66,7 +69,7 @@ def search(
     search by returning True.  `execute` replaces `run`, for a caller that watches the runs.  `reference` is the name by which a saved
     schedule finds the scenario.  `mutant`, `budget` and `nemesis` are passed to `generate`.  With `defer`, the checks of each
     schedule's recovery share an allowance.  If a schedule spends it, `defer` is called in place of `each` (see `deferral.py`).  `watch`
-    takes a number and grants that allowance instead, as `Suspicions.watch` does.
+    takes a number and grants that allowance instead, as `Suspicions.watch` does.  `options` apply to the first run of each schedule.
 
     Raises:
         ScenarioError: An argument has no source, or the first run shows that an app cannot serve clients.
@@ -84,7 +87,7 @@ def search(
             schedule = None
             try:
                 with grant_allowance(enabled=defer is not None) if watch is None else watch(number):
-                    generated = generate_named(scenario, seed, number, mutant=mutant, budget=budget, nemesis=nemesis)
+                    generated = generate_named(scenario, seed, number, mutant=mutant, budget=budget, nemesis=nemesis, options=options)
                     schedule = generated.schedule
                     nemeses = generated.nemeses
                     # Every subset of the actions is a valid schedule, so the nemeses need not know `max_actions`.
@@ -97,9 +100,9 @@ def search(
                         has_own_length = generated.is_long or generated.single_fault is not None or schedule.keeps_fault
                         may_cut = not has_own_length and all(map(is_built_in, nemeses))
                         # A live nemesis has run the schedule already, and the calibration may need this very run.
-                        record = generated.find_run(schedule) or calibrate(scenario).run(schedule, number, may_cut=may_cut)
+                        record = generated.find_run(schedule) or calibrate(scenario).run(schedule, number, may_cut=may_cut, options=options)
                     else:  # a script or a marked test draws its own schedules, and needs no calibration
-                        record = run(schedule, scenario)
+                        record = execute_schedule(schedule, scenario, options)
                     # The first run chooses its own order of calls, which could fail an app whose nemesis has to order them.
                     first_run_seed = seed if nemeses and all(map(is_built_in, nemeses)) else None
                     record = finish_run(record, scenario, number, rerun=rerun, first_run_seed=first_run_seed, refuse_fault_free=None)

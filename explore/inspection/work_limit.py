@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from functools import partial
 from math import inf
 
+from ...sim.base.run_options import FULL, RunOptions
 from ...sim.processes import find_process_hosts
 from ...sim.record import Record
 from ...sim.scenario import Scenario
@@ -40,7 +41,7 @@ def apply_within(session: Session, actions: Iterable[Action], most_work: float) 
             last_work = min(last_work, digest.length + most_work)
 
 
-def run_within(schedule: Schedule, scenario: type[Scenario], most_work: float) -> Record:
+def run_within(schedule: Schedule, scenario: type[Scenario], most_work: float, options: RunOptions = FULL) -> Record:
     """Run and check a schedule with `apply_within`.  The record's schedule has only the applied actions, so it repeats the run exactly."""
     play = partial(apply_within, actions=schedule.actions, most_work=most_work)
-    return run_with(play, schedule, scenario, [action.fault for action in schedule.actions if isinstance(action, Inject)])
+    return run_with(play, schedule, scenario, [action.fault for action in schedule.actions if isinstance(action, Inject)], options)

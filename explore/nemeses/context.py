@@ -151,7 +151,7 @@ class Context:
         self.earlier = seed
         """The number of schedules that this one's main nemesis has had before."""
         self.options = FULL
-        """The options of the director's run."""
+        """The options of a live nemesis's run."""
         self.is_sample = False
         """Whether the schedule is drawn to measure its cost.  Later schedules depend on that, so no clock may shorten it."""
         self.record: Record | None = None

@@ -91,6 +91,10 @@ class Allocator:
             self._counts[name] += 1
         return self._turns[number]
 
+    def correct(self, row: Share, cost: float) -> None:
+        """Charge a row of a list the difference between the real cost of a turn and its estimate.  Later turns then depend on that run."""
+        self._spent[row] += Fraction(cost / self._find_share(row))
+
     def _charge_next(self, number: int) -> str:
         """Choose the row of the next number, charge it and return its name."""
         name = self._reserved.get(number)
@@ -113,7 +117,7 @@ class Allocator:
         return number >= UNMEASURED and name in self._counts  # its share begins after its first reserved turn
 
     def _has_constant_strides(self) -> bool:
-        if len(self._turns) <= max(UNMEASURED, *self._reserved):
+        if len(self._turns) <= max([UNMEASURED, *self._reserved]):
             return False
         if any(row.is_list for row in self._spent):
             return False

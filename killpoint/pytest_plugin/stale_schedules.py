@@ -1,6 +1,6 @@
 """Find saved schedules that no test replays, because their test or scenario was renamed or removed.
 
-A test replays the schedules of its scenario and mutant from two places (see `testing/machines/regressions.py`): files in `.killpoint/`
+A test replays the schedules of its scenario and mutant from two places (see `testing/machines/cases/regressions.py`): files in `.killpoint/`
 that are named after the test or the scenario, and any file in the corpus.  It silently skips the others, since they may belong to another
 test.  Orphans can therefore be found only with the list of all tests.  Test files outside `testpaths` are searched for names instead.
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import shlex
 import weakref
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import lru_cache
 from math import isfinite
 from pathlib import Path
@@ -62,6 +62,10 @@ TICK = 1e-6
 
 class ReadOnlyAction(BaseException):
     """Ends an invariant that tries to act during the recovery phase.  The invariant's own handlers must not catch it."""
+
+
+class _Violated(BaseException):
+    """Ends joined advances, also within an invariant's call."""
 
 
 class PendingCall:
@@ -230,6 +234,7 @@ class Cluster:
         self._kp_graph: GrowingGraph | None = None
         self._kp_closed = False
         self._kp_is_read_only = False
+        self._kp_is_joined = False
         self._kp_unreported = False
         """True if a method has raised a violation, which the script may have caught and ignored."""
         self._kp_options = current()
@@ -747,10 +752,14 @@ class Cluster:
 
     @contextmanager
     def _kp_join_advances(self) -> Iterator[None]:
-        """Patch the standard library once for all actions in the block, and raise a violation only at its end."""
+        """Patch the standard library once for all actions in the block.  A violation ends the block, and is raised after it."""
         self._kp_ensure_open()
-        with self._kp_drive_unchecked():
-            yield
+        was_joined, self._kp_is_joined = self._kp_is_joined, True
+        try:
+            with self._kp_session.world.drive, suppress(_Violated):
+                yield
+        finally:
+            self._kp_is_joined = was_joined
         self._kp_raise_if_violated()
 
     @contextmanager
@@ -791,6 +800,8 @@ class Cluster:
     def _kp_raise_if_violated(self) -> None:
         if not self._kp_check or (self._kp_record is None and not self._kp_session.stopped):
             return
+        if self._kp_is_joined:
+            raise _Violated
         record = self._kp_finish()
         for verdict in record.verdicts:
             if verdict.name == NO_REFUSAL and "failed-after-refusal" not in list_waived(self._kp_kind.waive):

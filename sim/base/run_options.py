@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from math import inf
+from typing import Any, Protocol
 
 import msgspec
 
-__all__ = ["BRIEF", "FULL", "UNPROBED", "Horizon", "RunOptions"]
+__all__ = ["BRIEF", "FULL", "UNPROBED", "Horizon", "RunOptions", "Watcher"]
 
 _BRIEF_WAIT = 30.0
 """The virtual seconds after which a glance ends.  They outlast most elections, retries and circuit breakers."""
@@ -32,6 +34,16 @@ class Horizon:
     ended: float | None = None
 
 
+class Watcher(Protocol):
+    """Checks a run without changing it.  It may stop the world."""
+
+    def attach(self, session: Any) -> None:
+        """Take the session, before its clients start."""
+
+    def check(self) -> None:
+        """Look at the run, which has started or has executed an action."""
+
+
 class RunOptions(msgspec.Struct, frozen=True, kw_only=True):
     """How a schedule is executed and judged.  Only a record with the defaults of the last three may be saved or reported.
 
@@ -41,6 +53,7 @@ class RunOptions(msgspec.Struct, frozen=True, kw_only=True):
         judge: Check the properties.  Otherwise a violation does not stop the run.
         may_lose_power: Let servers keep copies of their synced data, which a power loss needs.
         start: Start the clients and run the set-ups when the session opens.  Otherwise its caller does that.
+        watch: Creates the run's watcher, before its hosts exist.
         probes: Check `NoHang`.  A run with another failure is never probed, so its record does not depend on this.
         brief: Give `NoHang`, `Available` and catching up only a **glance**, with fewer calls and waits of seconds.  A glance can take a
             slow recovery for a stall, or miss a rare one.  So it only selects among the variations of a run that is known to fail.
@@ -52,6 +65,7 @@ class RunOptions(msgspec.Struct, frozen=True, kw_only=True):
     judge: bool = True
     may_lose_power: bool = True
     start: bool = True
+    watch: Callable[[], Watcher] | None = None
     probes: bool = True
     brief: bool = False
     horizon: Horizon | None = None

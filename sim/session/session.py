@@ -36,7 +36,7 @@ from ...properties.verdict import Monitor, Property
 from ..apps.reloading import choose_reload
 from ..base.origins import enter_project
 from ..base.read_log import active_read_log
-from ..base.run_options import FULL, RunOptions
+from ..base.run_options import FULL, RunOptions, Watcher
 from ..cpython.frame_chunks import reserve_stack
 from ..devices.clock import UPTIME
 from ..fault import Fault
@@ -112,6 +112,7 @@ class Session:
     _kp_origin = Schedule("", 0)
     """The schedule that `under` passes to the constructor of a subclass.  It supplies the fields that have no keyword."""
     _player: Player | None = None
+    _watcher: Watcher | None = None
 
     def __init__(
         self,
@@ -162,6 +163,7 @@ class Session:
         player = None
         if (machine := schedule.machine) is not None:  # as in a search, the machine is created before its hosts
             player = PLAYERS.get((machine.reference, machine.name), Player)(machine)
+        watcher = None if options.watch is None else options.watch()
         header = schedule.replace(actions=(), machine=None, certificates=())
         kind = startup.resolve_scenario(scenario, header)
         enter_project(scenario._kp_private_hooks().definition()[0])
@@ -201,6 +203,9 @@ class Session:
         self.properties: list[Property] = choose_properties(self.scenario, header.budget) if options.judge else []
         world.event_log.start_monitors(self.properties)  # before the hosts start, because a monitor sees only later events
         world.boot()
+        if watcher is not None:
+            self._watcher = watcher
+            watcher.attach(self)
         if options.start:
             self._kp_start()
         if player is not None:
@@ -211,6 +216,8 @@ class Session:
         """Start the clients and run the set-ups."""
         self._clients.start()
         run_set_ups(self.world, self.scenario)
+        if self._watcher is not None:
+            self._watcher.check()
 
     @classmethod
     def under(
@@ -290,10 +297,6 @@ class Session:
         """Set the schedule's `catch_up`."""
         self._header = self._header.replace(catch_up=True)
 
-    def _skip_catch_up(self) -> None:
-        if not self._has_calmed:
-            self._header = self._header.replace(catch_up=False)
-
     def keep_faults(self) -> None:
         """Set the schedule's `keeps_fault`."""
         self._header = self._header.replace(keeps_fault=True)
@@ -341,6 +344,8 @@ class Session:
                 self._dispatcher.apply(action)
             else:
                 self._player.apply(action, self._dispatcher.apply)
+            if self._watcher is not None:
+                self._watcher.check()
 
     def end_load(self, number: int) -> None:
         """End a load now, and lower its count in the schedule to match.
@@ -365,6 +370,14 @@ class Session:
             on_outcome: Gets the client's name and the outcome of each call that ends.
             clients: Report the boundaries of client hosts too.
         """
+        with self._report_events(on_boundary, on_outcome, clients=clients), self.world.drive:
+            yield
+
+    @contextmanager
+    def _report_events(
+        self, on_boundary: Callable[[Machine, str, str, object], None] | None, on_outcome: Callable[[str, Outcome], None], *, clients: bool
+    ) -> Iterator[None]:
+        """Report events without holding the drive, so that the block may run any code."""
         world = self.world
         machines = [machine for name, machine in world.machines.items() if clients or name not in world.clients]
         world.targeting.observer = on_boundary
@@ -373,8 +386,7 @@ class Session:
         for machine in machines:
             machine.armed[_OBSERVED] = []
         try:
-            with world.drive:
-                yield
+            yield
         finally:
             world.targeting.observer = None
             self._clients.listeners.remove(on_outcome)
@@ -560,7 +572,8 @@ def execute(schedule: Schedule, scenario: type[Scenario], options: RunOptions = 
     """Execute a whole schedule, and return its record."""
 
     def apply_all(session: Session) -> None:
-        apply = session._dispatcher.apply if schedule.machine is None else session.apply
+        is_alone = schedule.machine is None and options.watch is None
+        apply = session._dispatcher.apply if is_alone else session.apply
         for action in schedule.actions:
             apply(action)
 

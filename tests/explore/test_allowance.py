@@ -33,8 +33,8 @@ from killpoint.sim.recording.digest import BLOCK
 from killpoint.sim.recovery import AllowanceSpent, allowance, grant_allowance, is_allowance_spent
 from killpoint.sim.schedule import Call, Inject, Schedule
 from killpoint.sim.session import run
-from killpoint.testing.machines import config, stateful
-from killpoint.testing.machines.progress import Progress
+from killpoint.testing.machines.search import config, stateful
+from killpoint.testing.machines.search.progress import Progress
 
 SMALL = 5_000
 BEATS = [0]

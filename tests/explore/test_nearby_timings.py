@@ -16,7 +16,7 @@ from killpoint.properties import graph_property
 from killpoint.sim import codec
 from killpoint.sim.schedule import Boundary, Schedule
 from killpoint.sim.session import run
-from killpoint.testing.machines import regressions
+from killpoint.testing.machines.cases import regressions
 
 pytestmark = pytest.mark.medium
 

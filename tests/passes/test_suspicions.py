@@ -29,8 +29,8 @@ from killpoint.sim.recovery import availability, hangs
 from killpoint.sim.session import run
 from killpoint.sim.session.recovery_phase import RecoveryPhase
 from killpoint.sim.workload.storms import StormError
-from killpoint.testing.machines import config
-from killpoint.testing.machines.failed_run import FailedRun
+from killpoint.testing.machines.search import config
+from killpoint.testing.machines.search.failed_run import FailedRun
 
 pytestmark = pytest.mark.medium
 

@@ -251,7 +251,7 @@ def test_only_a_default_search_gets_more_time_and_coverage_gets_one_job(project)
     import signal
     from hypothesis.stateful import run_state_machine_as_test
     from killpoint import Scenario, machine
-    from killpoint.testing.machines import config
+    from killpoint.testing.machines.search import config
     config.DEFAULT_LIMIT = 0
 
     async def wait(host):
@@ -278,7 +278,7 @@ def test_deferred_schedules_get_a_longer_limit_again(project):
     from killpoint import Scenario, faults, machine
     from killpoint.sim.recovery import allowance
     from killpoint.sim.schedule import Inject
-    from killpoint.testing.machines import config
+    from killpoint.testing.machines.search import config
     config.DEFAULT_LIMIT = allowance.ALLOWANCE = 0
     LEFT = []
 

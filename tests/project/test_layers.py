@@ -113,9 +113,9 @@ def test_the_files_have_no_import_cycle(package, lower):
 def test_the_machines_have_no_import_cycle():
     trees = {path.removeprefix("killpoint/"): tree for path, tree in modules("killpoint").items() if part_of(path) == "testing"}
     order = sort_files(trees)
-    assert order.index("testing.machines.core") < order.index("testing.machines.case")
+    assert order.index("testing.machines.runs.core") < order.index("testing.machines.cases.case")
     with pytest.raises(CycleError):
-        sort_files(trees | {"testing/machines/members.py": ast.parse("if TYPE_CHECKING:\n    from .core import MachineCore")})
+        sort_files(trees | {"testing/machines/runs/members.py": ast.parse("if TYPE_CHECKING:\n    from .core import MachineCore")})
 
 
 def find_hook_imports(trees: dict[str, ast.Module]) -> list[str]:

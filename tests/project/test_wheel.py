@@ -11,7 +11,7 @@ from email import message_from_string
 from pathlib import Path
 
 import pytest
-from project_files import LINKED, ROOT, modules, project_files
+from project_files import LINKED, ROOT, modules
 
 import killpoint
 
@@ -45,8 +45,7 @@ def test_the_wheel_holds_the_data_files(distribution: Path) -> None:
     assets = {packaged(path.relative_to(ROOT).as_posix()) for path in files}
     with wheel(distribution) as archive:
         c_files = {packaged(path.relative_to(ROOT).as_posix()) for path in (ROOT / "sim").rglob("*.[ch]")}
-    limits = {packaged(path.relative_to(ROOT).as_posix()) for path in project_files() if path.name == "LIMITS.md"}
-    assert {"killpoint/py.typed", "killpoint/model/statehouse/statehouse.proto", *c_files, *assets, *limits} == {
+    assert {"killpoint/py.typed", "killpoint/model/statehouse/statehouse.proto", *c_files, *assets} == {
         name for name in archive.namelist() if not name.endswith(".py") and ".dist-info/" not in name
     }
 

@@ -13,7 +13,7 @@ from killpoint.explore.explain.changes.places import Layouts
 from killpoint.explore.explain.changes.snapshots import Copier
 from killpoint.explore.inspection.reloading import find_reloaded
 from killpoint.sim.cpython.switch_points import find_switch_points
-from killpoint.testing.machines.overrides import is_plain
+from killpoint.testing.machines.standard.overrides import only_watches
 
 needs_315 = pytest.mark.skipif(sys.version_info < (3, 15), reason="needs Python 3.15")
 
@@ -78,7 +78,7 @@ def test_annotations_are_not_the_users_methods():
         examples: int = 2
 
     assert not Plain.is_stateful()
-    assert is_plain(Standard)
+    assert only_watches(Standard)
 
 
 def find_shared_state(write, header, statement):

@@ -1,4 +1,4 @@
-"""The directed search holds the syncs and the locks that a machine's rules reach, and runs other rules meanwhile."""
+"""A search holds the syncs and the locks that a machine's rules reach, and runs other rules meanwhile."""
 # ruff: noqa: RUF012
 
 import threading
@@ -14,7 +14,8 @@ from killpoint import ClusterMachine, Failed, Scenario, Unknown, faults, operati
 from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.sim.faults import Preemption, SlowDisk
 from killpoint.sim.schedule import Inject
-from killpoint.testing.machines.directed import DirectedSearch
+from killpoint.testing.machines.aiming.aimed_steps import AimedSteps
+from killpoint.testing.machines.search import allotment
 
 pytestmark = pytest.mark.medium
 
@@ -181,18 +182,17 @@ async def busy_disk(host):
 
 
 @pytest.fixture
-def directed(monkeypatch):
-    """Collect the directed runs.  The failure of any other run would end the search too early, so there are none."""
+def aimed(monkeypatch):
+    """Collect the aimed runs.  The failure of any other run would end the search too early, so there are none."""
     records = []
-    run = DirectedSearch.run
+    label = AimedSteps.label
 
-    def keep(search, turn, position):
-        record, doubts = run(search, turn, position)
-        records.extend([record] if record else [])
-        return record, doubts
+    def keep(steps, record):
+        records.append(label(steps, record))
+        return records[-1]
 
-    monkeypatch.setattr(DirectedSearch, "run", keep)
-    monkeypatch.setattr("killpoint.testing.machines.run_plans._count_directed", lambda _cls, end, _step=1: end)
+    monkeypatch.setattr(AimedSteps, "label", keep)
+    monkeypatch.setattr(allotment, "_IN_PLACE_OF_CALLS", {allotment.AIMED: 1})
     return records
 
 
@@ -214,60 +214,60 @@ def has_hold(records, kind):
 
 
 @pytest.mark.smoke
-def test_a_write_passes_a_held_sync_and_a_kill_shows_its_loss(tmp_path, directed):
+def test_a_write_passes_a_held_sync_and_a_kill_shows_its_loss(tmp_path, aimed):
     with pytest.raises(AssertionError, match="a letter was lost"):
         search(Sender, LosingMailbox, tmp_path)
-    assert [fault.kind() for fault in list_faults(directed[-1])] == ["slow-disk", "kill"]
+    assert [fault.kind() for fault in list_faults(aimed[-1])] == ["slow-disk", "kill"]
 
 
 @pytest.mark.smoke
-def test_a_correct_store_survives_its_held_sync_and_the_pass_counts_it(tmp_path, directed):
+def test_a_correct_store_survives_its_held_sync_and_the_pass_counts_it(tmp_path, aimed):
     assert "held steps: 2 of 2" in search(Sender, Mailbox, tmp_path)["single"]
-    assert has_hold(directed, SlowDisk)
+    assert has_hold(aimed, SlowDisk)
 
 
-def test_no_sync_is_held_without_extra_faults(tmp_path, directed):
+def test_no_sync_is_held_without_extra_faults(tmp_path, aimed):
     search(Sender, type("Strict", (Mailbox,), {"extra_faults": False}), tmp_path, 20)
-    assert directed
-    assert not has_hold(directed, SlowDisk)
+    assert aimed
+    assert not has_hold(aimed, SlowDisk)
 
 
 @pytest.mark.smoke
-def test_one_call_of_a_rule_passes_another_that_is_held_before_a_lock(tmp_path, directed):
+def test_one_call_of_a_rule_passes_another_that_is_held_before_a_lock(tmp_path, aimed):
     with pytest.raises(AssertionError, match="a letter was lost"):
         search(PairSender, RacingCounter, tmp_path)
-    assert has_hold(directed[-1:], Preemption)
+    assert has_hold(aimed[-1:], Preemption)
 
 
 @pytest.mark.smoke
-def test_a_correct_counter_survives_its_held_lock(tmp_path, directed):
+def test_a_correct_counter_survives_its_held_lock(tmp_path, aimed):
     assert "held steps: 2 of 2" in search(PairSender, Counter, tmp_path, 15)["single"]
-    assert has_hold(directed, Preemption)
+    assert has_hold(aimed, Preemption)
 
 
-def test_no_lock_is_held_in_a_call_that_is_awaited_alone(tmp_path, directed):
+def test_no_lock_is_held_in_a_call_that_is_awaited_alone(tmp_path, aimed):
     search(Sender, RacingCounter, tmp_path, 15)
-    assert directed
-    assert not has_hold(directed, Preemption)
+    assert aimed
+    assert not has_hold(aimed, Preemption)
 
 
 @pytest.mark.smoke
-def test_a_power_loss_follows_the_acknowledgement_of_a_write_that_has_joined_a_held_sync(tmp_path, directed):
+def test_a_power_loss_follows_the_acknowledgement_of_a_write_that_has_joined_a_held_sync(tmp_path, aimed):
     with pytest.raises(AssertionError, match="a letter was lost"):
         search(StaggeredSender, JoiningJournal, tmp_path)
-    assert [fault.kind() for fault in list_faults(directed[-1])] == ["slow-disk", "power-loss"]
+    assert [fault.kind() for fault in list_faults(aimed[-1])] == ["slow-disk", "power-loss"]
 
 
 @pytest.mark.nightly
-def test_a_journal_that_syncs_each_write_survives_that(tmp_path, directed):
+def test_a_journal_that_syncs_each_write_survives_that(tmp_path, aimed):
     assert "held steps: 2 of 2" in search(StaggeredSender, Journal, tmp_path)["single"]
-    assert has_hold(directed, SlowDisk)
+    assert has_hold(aimed, SlowDisk)
 
 
 @pytest.mark.smoke
-def test_a_sync_that_has_escaped_its_hold_is_not_counted(tmp_path, directed):
+def test_a_sync_that_has_escaped_its_hold_is_not_counted(tmp_path, aimed):
     search(Sender, type("Busy", (Mailbox,), {"hosts": {"box": busy_disk}}), tmp_path, 20)
-    holds = [record for record in directed if has_hold([record], SlowDisk)]
+    holds = [record for record in aimed if has_hold([record], SlowDisk)]
     escaped = [record for record in holds if record.statistics.conditions["a later write was slow"]]
     assert escaped
     assert not any(record.held_steps.tried for record in escaped)

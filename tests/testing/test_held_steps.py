@@ -12,8 +12,8 @@ from killpoint import ClusterMachine, Scenario, Unknown, faults, operation, uniq
 from killpoint.explore.generate import generate_named
 from killpoint.properties import Linearizable, Register
 from killpoint.testing.errors import PropertyFailedError
-from killpoint.testing.machines import hold_survey
-from killpoint.testing.machines.following import Follower
+from killpoint.testing.machines.aiming import hold_survey
+from killpoint.testing.machines.runs.following import Follower
 
 pytestmark = pytest.mark.medium
 

@@ -33,7 +33,7 @@ from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.testing.errors import NotDeterministicError
 from killpoint.testing.jobs.lookahead import Failure, Lookahead, LostWorkerError
 from killpoint.testing.jobs.obstacles import find_process_obstacle
-from killpoint.testing.machines import batches, progress
+from killpoint.testing.machines.search import batches, progress
 
 pytestmark = [pytest.mark.medium, pytest.mark.skipif(bool(find_process_obstacle()), reason="this process cannot fork workers")]
 

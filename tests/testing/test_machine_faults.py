@@ -30,7 +30,7 @@ from killpoint.properties import KeyValue, Linearizable, Register
 from killpoint.sim import codec
 from killpoint.sim.schedule import follows_read_back
 from killpoint.sim.session import run
-from killpoint.testing.machines.progress import Progress
+from killpoint.testing.machines.search.progress import Progress
 
 
 async def store(host, compact):

@@ -1,7 +1,6 @@
 """A `ClusterMachine` follows the schedules of `explore`, and names the usual mistakes in rules."""
 
 from contextlib import suppress
-from functools import partial
 
 import pytest
 from hypothesis import Phase, settings
@@ -9,14 +8,13 @@ from hypothesis.stateful import invariant, rule
 from small_systems import Correct, replica
 
 from killpoint import Cluster, ClusterMachine, Inject, Scenario, ScenarioError, Unknown, faults, operation
-from killpoint.explore.campaign import search
 from killpoint.explore.generate import list_single_faults
 from killpoint.explore.nemeses.long_runs import nemesis as long_runs
 from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.properties import Available
 from killpoint.sim.session import run
-from killpoint.testing.machines import following
-from killpoint.testing.machines.progress import Progress
+from killpoint.testing.machines.search import allotment
+from killpoint.testing.machines.search.progress import Progress
 
 pytestmark = pytest.mark.medium
 
@@ -28,9 +26,9 @@ def records(monkeypatch):
     return found
 
 
-def explore(kind, examples, *phases):
+def explore(kind, examples, *phases, **more):
     kind.TestCase.settings = settings(database=None, phases=[Phase.generate, *phases])
-    options = ExploreOptions(seed=1, seed_source="killpoint", examples=examples)
+    options = ExploreOptions(seed=1, seed_source="killpoint", examples=examples, **more)
     with use(options):
         kind.TestCase("runTest").runTest()
     return options.notes
@@ -46,17 +44,9 @@ class Watched(Plain):
         assert self.cluster.now >= 0
 
 
-@pytest.mark.nightly
-@pytest.mark.parametrize("kind", [Plain, Watched])
-def test_most_runs_are_those_of_a_search_with_the_same_seed(kind, records):
-    digests = []
-    search(Correct, seed=1, examples=12, each=lambda _, record: digests.append(record.digest))
-    explore(kind, 14)
-    assert [record.digest for number, record in enumerate(records) if number not in (0, 6)] == digests
-
-
 @pytest.mark.smoke
-def test_rules_come_between_the_actions_and_unique_values_keep_rising(records):
+def test_rules_come_between_the_actions_and_unique_values_keep_rising(records, monkeypatch):
+    monkeypatch.setattr(allotment, "_BESIDE_CALLS", {allotment.MIXED: 1})
     interleaved = []
 
     class Writing(Plain):
@@ -202,13 +192,8 @@ class Ending(Watched):
 @pytest.mark.long_runs
 @pytest.mark.parametrize(("kind", "waits"), [(Watched, False), (Acting, True), (Ending, True)])
 def test_a_long_run_waits_to_catch_up_unless_the_machine_only_watches(kind, waits, records, monkeypatch):
-    monkeypatch.setattr(following, "generate_named", partial(following.generate_named, nemesis="long-runs"))
     monkeypatch.setattr(long_runs, "_choose_budget", lambda _ctx: 2_000)
-    following.draw_followed.cache_clear()
-    try:
-        explore(kind, 2)
-    finally:
-        following.draw_followed.cache_clear()
+    explore(kind, 2, nemesis="long-runs")
     followed = records[1]
     assert (followed.nemeses, followed.schedule.catch_up) == (("long-runs",), waits)
     assert run(followed.schedule, Correct).digest == followed.digest

@@ -21,7 +21,7 @@ from hypothesis.stateful import Bundle, initialize, invariant, multiple, precond
 import killpoint
 from killpoint import Cluster, ClusterMachine, Failed, Scenario, Unknown, faults, machine, operation
 from killpoint.explore.support.options import ExploreOptions, use
-from killpoint.testing.machines.failed_run import hash_rules
+from killpoint.testing.machines.search.failed_run import hash_rules
 
 pytestmark = pytest.mark.medium
 

@@ -12,8 +12,8 @@ from small_systems import Correct
 from killpoint import ClusterMachine
 from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.properties import Available
-from killpoint.testing.machines import run_plans
-from killpoint.testing.machines.cluster_strategies import NUMBERS
+from killpoint.testing.machines.search import allotment
+from killpoint.testing.machines.standard.cluster_strategies import NUMBERS
 
 
 def explore(kind, examples, seed_source="killpoint", **values):
@@ -57,7 +57,7 @@ def watch(system, examples, base=Free, **values):
 
 @pytest.mark.nightly
 def test_runs_count_up_and_share_their_steps_between_the_user_and_the_nemeses(monkeypatch):
-    monkeypatch.setattr(run_plans, "_count_directed", lambda *_: 0)  # see test_directed_search.py
+    monkeypatch.setattr(allotment, "_IN_PLACE_OF_CALLS", {allotment.FREE: 1})  # see test_aimed_faults.py
     runs = watch(Correct, 33)
     assert [state.header.seed % NUMBERS for state in runs] == list(range(33))
     assert sum(state.counts["own"] for state in runs[1:]) > sum(state.steps for state in runs[1:]) / 5

@@ -24,11 +24,11 @@ from killpoint.sim.schedule import Step
 from killpoint.sim.session import run
 from killpoint.testing.errors import ClusterError
 from killpoint.testing.hypothesis_adapter.examples import Draw
-from killpoint.testing.machines.config import PROFILES
-from killpoint.testing.machines.following import Follower, Generated
-from killpoint.testing.machines.program import Program
-from killpoint.testing.machines.progress import Progress
-from killpoint.testing.machines.source import WHOLE_MACHINE, MachineSource
+from killpoint.testing.machines.replays.program import Program
+from killpoint.testing.machines.replays.source import WHOLE_MACHINE, MachineSource
+from killpoint.testing.machines.runs.following import Follower, Generated
+from killpoint.testing.machines.search.config import PROFILES
+from killpoint.testing.machines.search.progress import Progress
 
 
 @dataclass(frozen=True)
@@ -169,8 +169,8 @@ def test_a_passing_test_notes_whether_more_schedules_may_help(examples, start):
 @pytest.mark.medium
 def test_an_error_after_the_least_number_of_schedules_names_the_count_that_reaches_it(monkeypatch):
     monkeypatch.setitem(PROFILES, "default", 1)
-    monkeypatch.setattr("killpoint.testing.machines.config.DEFAULT_SECONDS", 3600)
-    monkeypatch.setattr("killpoint.testing.machines.config.DEFAULT_LIMIT", 3600)
+    monkeypatch.setattr("killpoint.testing.machines.search.config.DEFAULT_SECONDS", 3600)
+    monkeypatch.setattr("killpoint.testing.machines.search.config.DEFAULT_LIMIT", 3600)
     add = Progress.add
 
     def fail_third(progress, record):

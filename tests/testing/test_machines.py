@@ -122,14 +122,14 @@ def test_the_failure_of_an_invariant_is_announced_once():
 @pytest.mark.parametrize("kind", [machine(Correct), Watched, Steps], ids=["numbered", "own invariant", "cluster machine"])
 def test_at_least_95_percent_of_the_examples_are_distinct_runs(kind, monkeypatch):
     digests = []
-    monkeypatch.setattr("killpoint.testing.machines.progress.Progress.add", spy(digests))
+    monkeypatch.setattr("killpoint.testing.machines.search.progress.Progress.add", spy(digests))
     run_test(kind, examples=100, seed=1)
     assert len(digests) == 100
     assert len(set(digests)) >= 95
 
 
 def spy(digests):
-    from killpoint.testing.machines.progress import Progress
+    from killpoint.testing.machines.search.progress import Progress
 
     add = Progress.add
     return lambda self, record: (digests.append(record.digest), add(self, record))
@@ -138,7 +138,7 @@ def spy(digests):
 @pytest.mark.medium
 def test_a_seed_gives_the_schedules_that_explore_gives(monkeypatch):
     digests = []
-    monkeypatch.setattr("killpoint.testing.machines.progress.Progress.add", spy(digests))
+    monkeypatch.setattr("killpoint.testing.machines.search.progress.Progress.add", spy(digests))
     run_test(machine(Correct), examples=12, seed=7)
     assert digests == [Cluster.from_schedule(Correct, generate(Correct, 7, number))._kp_finish().digest for number in range(12)]
 
@@ -153,7 +153,7 @@ def test_a_helper_method_does_not_change_the_schedules_of_a_seed(monkeypatch):
             return self.describe()
 
     digests = []
-    monkeypatch.setattr("killpoint.testing.machines.progress.Progress.add", spy(digests))
+    monkeypatch.setattr("killpoint.testing.machines.search.progress.Progress.add", spy(digests))
     run_test(machine(Correct), examples=3, seed=7)
     run_test(Helped, examples=3, seed=7)
     assert digests[:3] == digests[3:]
@@ -419,15 +419,15 @@ def test_the_number_of_schedules_follows_the_most_specific_setting(examples, ass
 @pytest.mark.medium
 @pytest.mark.parametrize(("seconds", "expected"), [(0.0, 5), (1e9, 8)])
 def test_by_default_a_test_runs_its_minimum_and_continues_while_there_is_time(monkeypatch, seconds, expected):
-    monkeypatch.setattr("killpoint.testing.machines.config.PROFILES", {"default": 5})
-    monkeypatch.setattr("killpoint.testing.machines.config.DEFAULT_MOST", 8)
-    monkeypatch.setattr("killpoint.testing.machines.config.DEFAULT_SECONDS", seconds)
+    monkeypatch.setattr("killpoint.testing.machines.search.config.PROFILES", {"default": 5})
+    monkeypatch.setattr("killpoint.testing.machines.search.config.DEFAULT_MOST", 8)
+    monkeypatch.setattr("killpoint.testing.machines.search.config.DEFAULT_SECONDS", seconds)
     assert count(run_test(machine(Correct))) == expected
 
 
 @pytest.mark.slow
 def test_a_failure_beyond_the_minimum_names_the_number_of_schedules_that_repeats_it(monkeypatch):
-    monkeypatch.setattr("killpoint.testing.machines.config.PROFILES", {"default": 1})
+    monkeypatch.setattr("killpoint.testing.machines.search.config.PROFILES", {"default": 1})
     late = next(number for number in range(20) if generate(StaleReads, number, 0).actions and passes_first(number))
     assert re.search(rf"Seed: +--killpoint-seed={late} --killpoint-examples=\d+$", str(failure(machine(StaleReads), seed=late)))
 
@@ -504,7 +504,7 @@ def test_a_nemesis_is_chosen_by_the_machine_or_the_option():
     run_test(kind, examples=3, nemesis="targeted")
     assert kind.tally.nemeses == {"targeted": 3}
     assert "does not apply" in str(failure(kind, ScenarioError, nemesis="leader-churn"))
-    assert "cannot apply" in str(failure(Steps, ScenarioError, nemesis="poisson"))
+    assert "does not apply" in str(failure(Steps, ScenarioError, nemesis="leader-churn"))
 
 
 # -- @given -----------------------------------------------------------------------------------------

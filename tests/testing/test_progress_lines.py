@@ -16,7 +16,7 @@ from killpoint.explore.support.throttle import Throttle
 from killpoint.sim.schedule import Call, Schedule
 from killpoint.sim.session import run
 from killpoint.testing import reports
-from killpoint.testing.machines import progress
+from killpoint.testing.machines.search import progress
 from killpoint.testing.reports import Reporter
 
 

@@ -10,10 +10,10 @@ import pytest
 from killpoint import Scenario, operation
 from killpoint.explore.support import time_limits
 from killpoint.explore.support.options import ExploreOptions, use
-from killpoint.testing.machines import config
-from killpoint.testing.machines.length import Length
-from killpoint.testing.machines.progress import Progress
 from killpoint.testing.machines.scenario_machine import machine
+from killpoint.testing.machines.search import config
+from killpoint.testing.machines.search.length import Length
+from killpoint.testing.machines.search.progress import Progress
 
 
 async def echo(host):

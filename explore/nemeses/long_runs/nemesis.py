@@ -96,7 +96,7 @@ def long_runs(ctx: Context) -> Sequence[Action] | None:
     def run_in_time(*, is_light: bool) -> Record:
         cutoff = ctx._kp_start_cutoff(is_long=True)
         with abandon_overrun(cutoff):
-            return run_with(partial(play, cutoff=cutoff, is_light=is_light), ctx.header, ctx.scenario, examples)
+            return run_with(partial(play, cutoff=cutoff, is_light=is_light), ctx.header, ctx.scenario, examples, ctx.options)
 
     record = run_in_time(is_light=False)
     if any(gave_up) and record.failure is not None:

@@ -115,7 +115,7 @@ def _run_schedule(ctx: Context, player: _Player) -> Sequence[Action] | None:
         session.end_faults_at(round(session.now + LATENCY, 4))
 
     faults = [*sample_faults(ctx), *(action.fault for action in background if isinstance(action, Inject))]
-    ctx.record = run_with(play, ctx.header, ctx.scenario, faults)
+    ctx.record = run_with(play, ctx.header, ctx.scenario, faults, ctx.options)
     strikes = ctx.record.strikes  # only they show whether a hold has met a message or a sync
     held = (name for name, places in ctx.held_rounds if all(strikes[place].effective for place in places))
     ctx.held_steps = HeldSteps(ctx.held_steps.listed, tuple(held))

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from functools import lru_cache
 from math import inf
 from random import Random
@@ -108,8 +108,12 @@ class Rehearsal:
     @contextmanager
     def observe(self) -> Iterator[None]:
         """Follow the sites and the calls while the block runs."""
-        with self.run.session.report_events(self._note_boundary, self._callers.note_end, clients=True):
+        with self.listen(), self.run.world.drive:
             yield
+
+    def listen(self) -> AbstractContextManager[None]:
+        """Return a context like `observe` for a caller that drives the world itself."""
+        return self.run.session._report_events(self._note_boundary, self._callers.note_end, clients=True)
 
     def record(self) -> list[Site]:
         """Return the sites so far, and start a new list."""

@@ -200,7 +200,7 @@ def _make_context(outer: Context, seed: int, variant: int, *, impaired: int) -> 
     ctx = Context(
         outer.calibration, Random(seed), seed=seed, mutant=mutant, budget=budget, where=None, selects=selects, arguments=arguments
     )
-    ctx.budget_is_free, ctx.is_sample = outer.budget_is_free, outer.is_sample
+    ctx.budget_is_free, ctx.is_sample, ctx.options = outer.budget_is_free, outer.is_sample, outer.options
     settings = dict(ctx.header.settings)
     for name, values in ctx.scenario.settings.items():
         distinct = _list_distinct(values)
@@ -265,5 +265,5 @@ def _run_case(ctx: Context, case: Case) -> tuple[Record, str]:
         session.end_faults_at(max(ctx.header.calm_at, round(session.now + LATENCY, 4)))
         shortfall = "the time limit ended it" if player.run.is_shortened else player.shortfall
 
-    record = run_with(play, ctx.header, ctx.scenario, sample_faults(ctx))
+    record = run_with(play, ctx.header, ctx.scenario, sample_faults(ctx), ctx.options)
     return record, shortfall

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
 from functools import partial
@@ -39,6 +39,17 @@ def draw_now(strategy: SearchStrategy[_T]) -> _T:
 def encode_choices() -> str:
     """Return the choices of the running example so far, in the format of `@reproduce_failure`."""
     return str(encode_failure(current_build_context().data.choices).decode())
+
+
+def list_choices(start: int = 0) -> tuple[object, ...]:
+    """Return the choices of the running example, from position `start` on."""
+    return tuple(node.value for node in current_build_context().data.nodes[start:])
+
+
+def feed_choices(choices: Sequence[object]) -> None:
+    """Let the engine make these choices next.  It replaces each one that its strategy does not permit, and then draws as usual."""
+    data = current_build_context().data
+    data.prefix, data.index = tuple(choices), 0
 
 
 @contextmanager

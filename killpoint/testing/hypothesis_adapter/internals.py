@@ -102,6 +102,7 @@ if hypothesis.__version_info__ < OLDEST:
 
 _find("internal.conjecture.data:ConjectureData.draw_boolean")
 _find("internal.conjecture.data:ConjectureData.draw_integer")
+_find("internal.conjecture.data:ConjectureData.draw_bytes")
 _find("strategies:SearchStrategy.do_draw")
 encode_failure = _find("core:encode_failure")
 decode_failure = _find("core:decode_failure")

@@ -141,10 +141,6 @@ class ManualEngine:
         self._connect()
         return None
 
-    def has_variable(self, name: str) -> bool:
-        """Return True if a bundle holds a variable, because no rule has consumed it."""
-        return any(each.name == name for bundle in self._machine.bundles.values() for each in bundle)
-
     def take_variable(self, strategy: Any, name: str) -> Draw:
         """Draw a variable from its bundle.  The strategy is offered no other, so it filters and consumes as usual."""
         bundle = self._machine.bundle(getattr(strategy, "name", ""))

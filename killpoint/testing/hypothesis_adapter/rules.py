@@ -20,6 +20,13 @@ Shares: TypeAlias = Sequence[tuple[Sequence[str], float]]
 """Groups of rules by their names, each with a share of the steps."""
 
 
+class GivenStep(NamedTuple):
+    """A standard rule with its arguments, for which the engine makes no choice."""
+
+    rule: str
+    arguments: dict[str, Any]
+
+
 def is_rule_or_invariant(member: object) -> bool:
     """Return True if a member of a class has a decorator of `hypothesis.stateful`, such as `@rule` or `@invariant`."""
     return any(hasattr(member, mark) for mark in MARKS)
@@ -57,12 +64,13 @@ def postpone_initializers(machine: RuleBasedStateMachine, first: str) -> Callabl
     return lambda: pending.extend(later)
 
 
-def prefer_rules(machine: RuleBasedStateMachine, find_shares: Callable[[], Shares]) -> None:
+def prefer_rules(machine: RuleBasedStateMachine, find_shares: Callable[[], Shares | GivenStep], note_rule: Callable[[str], None]) -> None:
     """Give each group of rules a share of the steps that the groups before it leave.  Hypothesis picks the other steps among all rules.
 
     Hypothesis alone disables half of the rules in an average example, and gives the rest equal shares.
+    `note_rule` gets the name of each step's rule.
     """
-    machine._rules_strategy = _PreferredRules(machine._rules_strategy, find_shares)  # type: ignore[assignment]
+    machine._rules_strategy = _PreferredRules(machine._rules_strategy, find_shares, note_rule)  # type: ignore[assignment]
 
 
 class Invariant(NamedTuple):
@@ -112,18 +120,30 @@ def list_strategies(machine: RuleBasedStateMachine, name: str) -> dict[str, Any]
 class _PreferredRules(WeightedStrategy[Any]):
     """The next rule of a machine and its arguments, in the format of Hypothesis's `RuleStrategy`."""
 
-    def __init__(self, usual: Any, find_shares: Callable[[], Shares]) -> None:
+    def __init__(self, usual: Any, find_shares: Callable[[], Shares | GivenStep], note_rule: Callable[[str], None]) -> None:
         super().__init__()
         self._usual = usual
         self._flags = usual.enabled_rules_strategy
         self._is_valid = usual.is_valid
         self._find_shares = find_shares
+        self._note_rule = note_rule
 
     def build(self, draw: Function, draw_boolean: Callable[[float], bool]) -> Any:
         draw(self._flags)  # only the first draw makes a choice, and a later step that made it could not be deleted
-        for names, share in self._find_shares():
-            rules = [each for each in self._usual.rules if each.function.__name__ in names]
+        chosen, arguments = self._pick(draw, draw_boolean)
+        self._note_rule(chosen.function.__name__)
+        return chosen, arguments
+
+    def _pick(self, draw: Function, draw_boolean: Callable[[float], bool]) -> Any:
+        shares = self._find_shares()
+        if isinstance(shares, GivenStep):
+            return self._select([shares.rule])[0], shares.arguments
+        for names, share in shares:
+            rules = self._select(names)
             if rules and draw_boolean(share) and any(map(self._is_valid, rules)):
                 chosen = draw(sampled_from(rules).filter(self._is_valid))
                 return chosen, {name: draw(strategy) for name, strategy in chosen.arguments_strategies.items()}
         return draw(self._usual)
+
+    def _select(self, names: Sequence[str]) -> list[Any]:
+        return [each for each in self._usual.rules if each.function.__name__ in names]

@@ -40,3 +40,15 @@ class ForcedInteger(SearchStrategy[int]):
     def do_draw(self, data: Any) -> int:
         """Draw one value for Hypothesis's engine."""
         return int(data.draw_integer(0, self._end - 1, forced=self._forced))
+
+
+class ForcedBytes(SearchStrategy[bytes]):
+    """Any bytes, or `forced` unless that is None.  See `ForcedInteger`."""
+
+    def __init__(self, forced: bytes | None) -> None:
+        super().__init__()
+        self._forced = forced
+
+    def do_draw(self, data: Any) -> bytes:
+        """Draw one value for Hypothesis's engine."""
+        return bytes(data.draw_bytes(forced=self._forced))

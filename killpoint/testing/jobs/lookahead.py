@@ -141,7 +141,8 @@ class Lookahead:
     def take(self, task: Hashable, later: Iterator[Hashable]) -> Any:
         """Return the result of a task.  None means that the test must run it, and call `confirm_pass` if it passes.
 
-        `later` predicts the next tasks.  The test must take those that have begun, in order, or call `discard_predictions`.
+        `later` predicts the next tasks, and yields None while it cannot.  The test must take those that have begun, in order,
+        or call `discard_predictions`.
 
         Raises:
             LostWorkerError: The task's worker has died.
@@ -220,9 +221,12 @@ class Lookahead:
         note_labels(self._labels)  # the captured output may have them
 
     def _send(self, task: Hashable) -> None:
-        worker = self._idle.pop()
-        self._busy[worker] = task
-        worker.send(task)
+        try:
+            self._idle[-1].send(task)
+        except (pickle.PicklingError, AttributeError, TypeError) as error:  # it may hold a fault of a local class
+            self._answers[task] = self._setbacks[task] = Declined(f"a worker cannot get its task ({error})")
+        else:
+            self._busy[self._idle.pop()] = task
 
     def _send_upcoming(self) -> None:
         while self._idle and not self._setbacks:

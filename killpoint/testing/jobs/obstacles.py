@@ -21,6 +21,7 @@ from ...report.formatting import clean
 from ...sim.apps.shared_state import shared_state_of
 from ...sim.base.frames import walk_frames
 from ...sim.engines.debugging import call_as_debugger, is_traced
+from ...sim.interpose import current as running
 from ...sim.scenario import Scenario
 from ...sim.state import (
     Change,
@@ -50,6 +51,8 @@ _EVENTS = _PROMPTS | {"open", "os.mkdir", "os.remove", "os.rename", "os.rmdir", 
 _EVENTS |= {"socket.bind", "socket.connect", "socket.sendto", "subprocess.Popen", "os.system"}
 _TOOLS = ("killpoint", "hypothesis", "importlib", "_frozen_importlib", "_frozen_importlib_external")
 """The packages whose own files are safe for several processes."""
+_FORWARDERS = ("killpoint.sim.engines.patches", "killpoint.sim.interpose.")
+"""The modules that pass the call of a rule or an invariant on to the real library while a world is driven."""
 _THREADED_TOOLS = ("killpoint", "_killpoint_pytest", "pytest_timeout", "pytest_rerunfailures", "execnet", "rich", "ipykernel", "IPython")
 
 
@@ -213,6 +216,8 @@ def _has_effect(event: str, arguments: tuple[Any, ...]) -> bool:
 def _is_called_by_user(frame: FrameType | None) -> bool:
     for each in walk_frames(frame):
         module = str(each.f_globals.get("__name__"))
+        if module.startswith(_FORWARDERS) and running.machine() is None:
+            continue
         if module.partition(".")[0] in _TOOLS:
             return False
         if _is_own(module):

@@ -12,12 +12,12 @@ from ...sim.apps.shared_state import add_machine
 from ...sim.scenario import Scenario, ScenarioError
 from ...sim.scenario.validation import first_scenario_problem
 from ...sim.schedule import QUORUM_SAFE, UNLIMITED
-from .case import MachineTestCase
-from .core import MachineCore
-from .function_style import offer_machine
-from .members import is_users
-from .misplaced import refuse_misplaced_checks
-from .source import MachineSource
+from .cases.case import MachineTestCase
+from .cases.function_style import offer_machine
+from .cases.misplaced import refuse_misplaced_checks
+from .replays.source import MachineSource
+from .runs.core import MachineCore
+from .runs.members import is_users, refuse_coroutine
 
 __all__ = ["BaseMachine"]
 
@@ -78,14 +78,14 @@ def _require_base_init(init: Callable[..., None]) -> Callable[..., None]:
     return wrapped
 
 
-def _then_finish(teardown: Callable[[Any], None]) -> Callable[[BaseMachine], None]:
+def _then_finish(teardown: Callable[[Any], object]) -> Callable[[BaseMachine], None]:
     """Wrap a `teardown` method.  One that forgot to call its base would otherwise skip the final checks and pass."""
 
     @wraps(teardown)
     def wrapped(self: BaseMachine) -> None:
         try:
             with self._kp_log.watch("teardown"):
-                teardown(self)
+                refuse_coroutine(teardown, teardown(self))
         finally:
             BaseMachine.teardown(self)
 

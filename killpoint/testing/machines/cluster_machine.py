@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from ...sim.scenario import ScenarioError
 from .base_machine import BaseMachine
-from .overrides import restrict_to_standard_rules
-from .standard_rules import install_rules, prefer_mixin
-from .standard_steps import StandardSteps
+from .standard.overrides import restrict_to_standard_rules
+from .standard.standard_rules import install_rules, prefer_mixin
+from .standard.standard_steps import StandardSteps
 
 __all__ = ["ClusterMachine"]
 
@@ -30,8 +30,8 @@ class ClusterMachine(StandardSteps, BaseMachine):
     not apply does nothing here, so that shrinking can delete any earlier step.  These methods obey the limits of the mix: a
     fault ends after `longest` at the latest, and does nothing to a host that the mix spares.
 
-    Every second run follows the next schedule of `explore`, with your rules between or after its actions, and your invariants after
-    each.  Without rules of your own, most runs do.  In the other runs, Hypothesis picks among all rules.
+    Half of a search's work goes to the schedules of `explore`, with your invariants after each action.  Without rules of your own, nearly
+    all does, and none if only your rules write.  Hypothesis draws the steps of the other runs.
 
     `follow_schedule`, `inject_at`, `hand_over` and `run_long` leave out the faults and calls of a rule that is overridden or removed.
     Without the standard `inject_background`, the machine injects only the kinds of fault in the mix.

@@ -11,7 +11,6 @@ from hypothesis.stateful import initialize, rule
 from ...explore.generate import Generated, check_nemesis
 from ...explore.nemeses.base import NemesisLike
 from ...explore.nemeses.context import find_contract
-from ...explore.support.options import current
 from ...report.campaigns.stats import Tally
 from ...report.formatting import format_count
 from ...sim.scenario import Scenario
@@ -21,8 +20,8 @@ from ..hypothesis_adapter.internals import require_internals
 from ..hypothesis_adapter.rules import is_rule_or_invariant, run_invariants
 from ..schedule_strategy import GeneratedSchedules
 from .base_machine import BaseMachine
-from .following import Follower
-from .members import list_member_names
+from .runs.following import Follower
+from .runs.members import list_member_names
 
 __all__ = ["BaseMachine", "NotDeterministicError", "NothingSucceededError", "PropertyFailedError", "ScenarioMachine", "machine"]
 
@@ -64,7 +63,7 @@ class ScenarioMachine(BaseMachine):
     @classmethod
     def chosen_nemesis(cls) -> str | NemesisLike | None:
         """Return the nemesis of `--killpoint-nemesis`, or else the machine's."""
-        return current().nemesis or cls.nemesis
+        return super().chosen_nemesis() or cls.nemesis
 
     @classmethod
     def expected(cls) -> Tally:

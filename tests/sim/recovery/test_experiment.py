@@ -13,7 +13,7 @@ from killpoint.sim import codec
 from killpoint.sim.recovery import caller
 from killpoint.sim.schedule import Step
 from killpoint.sim.session import Session, run
-from killpoint.testing.machines.source import MachineSource
+from killpoint.testing.machines.replays.source import MachineSource
 
 EXCUSED, FAILED, PASSED = ("valid", ["no-recovery"]), ("invalid", []), ("valid", [])
 

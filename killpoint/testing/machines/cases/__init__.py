@@ -1,0 +1,1 @@
+"""The test of a machine: replay its saved failures, search, and report."""

@@ -1,0 +1,86 @@
+"""Distinguish the user's members of a machine from Killpoint's."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from inspect import isasyncgen, isasyncgenfunction, iscoroutine, iscoroutinefunction, unwrap
+from typing import Any, TypeVar
+
+from hypothesis.stateful import RuleBasedStateMachine
+
+from ....sim.scenario import ScenarioError
+from ...hypothesis_adapter.rules import list_functions, list_rule_signatures
+
+__all__ = [
+    "GENERATED",
+    "AsyncMemberError",
+    "is_generated",
+    "is_users",
+    "keeps_rule",
+    "list_member_names",
+    "list_user_checks",
+    "list_user_rules",
+    "refuse_coroutine",
+    "removable",
+]
+
+GENERATED = "killpoint_generated"
+_PACKAGE = "killpoint.testing.machines."
+_ANNOTATORS = ("__annotate__", "__annotate_func__")
+
+F = TypeVar("F", bound=Callable[..., object])
+T = TypeVar("T")
+
+
+class AsyncMemberError(ScenarioError):
+    """A rule, an invariant or `teardown` is a coroutine function.  That says nothing about the system, so no run is saved."""
+
+
+def removable(method: F) -> F | Any:
+    """Return a standard rule's method unchanged.  Type checkers then let a subclass set it to None, and still check its calls."""
+    return method
+
+
+def is_users(member: Callable[..., Any]) -> bool:
+    """Return False for a function or a class of this package."""
+    return not (member.__module__ or "").startswith(_PACKAGE)
+
+
+def refuse_coroutine(method: Callable[..., Any], result: T) -> T:
+    """Return the result of a user's method.  Raise AsyncMemberError if the call has not run its body.
+
+    The result decides and not the definition, because a decorator may run the coroutine.
+    """
+    body = unwrap(method)
+    if iscoroutine(result) and iscoroutinefunction(body):
+        result.close()
+    elif not (isasyncgen(result) and isasyncgenfunction(body)):
+        return result
+    problem = f"{method.__qualname__} is an async def, which Hypothesis never awaits, so its body cannot run"
+    raise AsyncMemberError(f"{problem}.  Move its async code into an @operation of the scenario, and call that with self.cluster.call()")
+
+
+def is_generated(member: object) -> bool:
+    """Return True if a member is a rule that Killpoint has installed."""
+    return getattr(member, GENERATED, False)
+
+
+def keeps_rule(kind: type, name: str) -> bool:
+    """Return True if a machine has the standard rule of this name."""
+    return is_generated(getattr(kind, name, None))
+
+
+def list_member_names(kind: type) -> list[str]:
+    """Return the names that a class itself defines.  Leave out those of its annotations, which look like methods since Python 3.14."""
+    return [name for name in vars(kind) if name not in _ANNOTATORS]
+
+
+def list_user_checks(kind: type[RuleBasedStateMachine]) -> list[str]:
+    """Return the names of the user's rules and invariants.  A test owes a call of each."""
+    return [function.__name__ for function in list_functions(kind) if is_users(function)]
+
+
+def list_user_rules(kind: type[RuleBasedStateMachine]) -> list[str]:
+    """Return the names of the rules and `@initialize` rules that the user has added or replaced."""
+    members = {name: getattr(kind, name, None) for name, _ in list_rule_signatures(kind)}
+    return [name for name, member in members.items() if member is None or is_users(member)]

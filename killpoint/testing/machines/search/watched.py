@@ -1,0 +1,154 @@
+"""Check a machine's invariants in the runs of `explore`, while its nemeses make them.
+
+Most nemeses draw a schedule by running it, so following the schedule afterwards would cost a second run.  A new machine watches each run
+instead.  Its invariants run where the rule `follow_schedule` runs them: after the start, after each action, and during recovery.  No rule
+runs.  An invariant that acts, or that needs Hypothesis's engine, would change the run.  It ends the run, and the engine then follows the
+same schedule.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import AbstractContextManager
+from pathlib import Path
+
+from hypothesis.errors import HypothesisException
+from msgspec.structs import replace
+
+from ....explore.campaign.fault_free import plan_fault_free_run
+from ....explore.campaign.finish import mark_fault_free
+from ....sim.base.marks import HELD
+from ....sim.base.run_options import RunOptions
+from ....sim.record import Record
+from ....sim.session import Session
+from ...cluster import Cluster, ReadOnlyAction, find_reference
+from ...errors import is_failure
+from ...hypothesis_adapter.manual_engine import ManualEngine
+from ...hypothesis_adapter.rules import run_invariants
+from ..replays.source import MachineSource
+from ..runs.core import MachineCore
+from ..runs.members import AsyncMemberError, is_users, list_user_checks
+from ..runs.step_log import WHOLE_MACHINE
+from ..runs.violations import make_violation
+from .failed_run import FailedRun
+from .numbered import run_numbered
+from .progress import Progress
+
+__all__ = ["NeedsEngineError", "run_watched"]
+
+__tracebackhide__ = True  # pytest shows the user's frames only
+
+
+class NeedsEngineError(Exception):
+    """A machine cannot only watch a run."""
+
+
+class _Watcher:
+    """One machine in one run.  `outcome` is the exception that has ended its checks, and the run."""
+
+    def __init__(self, source: MachineSource) -> None:
+        self._source = source
+        self._engine = ManualEngine()
+        with self._engine.activate(), MachineCore._kp_link(None):
+            self.machine = source.make_machine()
+        self._engine.attach(self.machine, is_users, _refuse_draw)
+        self.outcome: BaseException | None = None
+
+    def attach(self, session: Session) -> None:
+        machine = self.machine
+        self._session = session
+        cluster = Cluster.__new__(Cluster)
+        cluster._kp_attach(machine.scenario, session, check=False)
+        machine._kp_attach(cluster)
+        if not machine._kp_fits(self._source.kind):
+            self._stop(NeedsEngineError())
+        elif machine.invariants:
+            session._watch_recovery(lambda: self._judge(machine._kp_recovery.check))
+
+    def check(self) -> None:
+        if self.machine.invariants and not self._session.stopped:
+            self._judge(self._run_invariants)
+
+    def _run_invariants(self) -> None:
+        with self.machine.cluster._kp_read_only():
+            run_invariants(self.machine)
+
+    def _judge(self, check: Callable[[], None]) -> None:
+        try:
+            with self._engine.activate():
+                check()
+        except (ReadOnlyAction, HypothesisException, NeedsEngineError):
+            self._stop(NeedsEngineError())
+        except BaseException as error:
+            if isinstance(error, AsyncMemberError) or not is_failure(error):
+                raise
+            self._session.world.stop()
+            self._stop(self._make_failure(error))
+
+    def _stop(self, outcome: BaseException) -> None:
+        self.outcome = outcome
+        self._session.world.stop()
+
+    def _make_failure(self, error: BaseException) -> FailedRun:
+        session, log = self._session, self.machine._kp_log
+        check = log.name_check(error) or WHOLE_MACHINE
+        record = session._make_record()
+        violation = make_violation(session, error, check, len(session.world.event_log.history))
+        schedule = record.schedule.replace(scenario=find_reference(self._source.kind.scenario, Path.cwd()))
+        record = replace(record, schedule=schedule, verdicts=(violation, *record.verdicts))
+        return FailedRun(self._source.kind, record, log.complete(schedule, self._source.register(check)), error, "")
+
+
+def _refuse_draw(_strategy: object) -> None:
+    raise NeedsEngineError
+
+
+def run_watched(
+    progress: Progress, number: int, *, defer: Callable[[], None], watch: Callable[[], AbstractContextManager[None]]
+) -> FailedRun | Record | None:
+    """Run and count schedule `number` of `explore`, and return its failure.
+
+    Raises:
+        NeedsEngineError: The machine has to follow the schedule.  Nothing was counted.
+    """
+    source = progress.config.source
+    kind = source.kind
+    watchers: list[_Watcher] = []
+    nemeses: tuple[str, ...] = ()
+
+    def create_watcher() -> _Watcher:
+        watchers.append(_Watcher(source))
+        return watchers[-1]
+
+    def raise_outcome() -> None:
+        for watcher in watchers:
+            if watcher.outcome is not None:
+                raise watcher.outcome
+
+    def finish(record: Record) -> Record:
+        nonlocal nemeses
+        nemeses = record.nemeses
+        raise_outcome()
+        for watcher in watchers:
+            _count_checks(watcher.machine, progress)
+        is_repeated = record.failure is None and plan_fault_free_run(kind.scenario, number, record) is not None
+        return mark_fault_free(record, HELD) if is_repeated else record
+
+    def defer_undecided(_number: int) -> None:
+        raise_outcome()
+        defer()
+
+    options = RunOptions(watch=create_watcher)
+    try:
+        numbers = range(number, number + 1)
+        return run_numbered(kind, progress, numbers, defer=defer_undecided, watch=lambda _number: watch(), options=options, finish=finish)
+    except FailedRun as failed:
+        failed.record = replace(failed.record, nemeses=nemeses)
+        progress.add(failed.record)
+        return failed
+
+
+def _count_checks(machine: MachineCore, progress: Progress) -> None:
+    progress.rule_calls.update(name for name in list_user_checks(type(machine)) if name in machine._kp_log.evaluated)
+    progress.sought.update(machine.cluster._kp_sought)
+    progress.add_doubts(machine._kp_recovery.doubts.values())

@@ -1,0 +1,1 @@
+"""The standard rules of `ClusterMachine`, their strategies, and the effect of overriding one."""

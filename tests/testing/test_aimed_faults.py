@@ -1,0 +1,269 @@
+"""A search aims single faults at a machine's own rules, and Hypothesis draws every step of those runs."""
+# ruff: noqa: RUF012
+
+import re
+from contextlib import suppress
+from functools import partial
+
+import pytest
+from hypothesis import Phase, assume, reproduce_failure, seed, settings
+from hypothesis import strategies as st
+from hypothesis.stateful import Bundle, consumes, invariant, rule, run_state_machine_as_test
+
+from killpoint import ClusterMachine, Failed, Scenario, Unknown, faults, operation
+from killpoint.explore.support.options import ExploreOptions, use
+from killpoint.testing.machines.search import allotment
+
+pytestmark = pytest.mark.medium
+
+RARE = 3
+"""The deposits after which the bank compacts its file."""
+
+
+async def bank(host, *, is_atomic):
+    """Keep one byte for each coin.  Without `is_atomic`, a kill in the middle of a compaction loses all of them."""
+    disk = host.disk
+    deposits = 0
+    while True:
+        message = await host.receive()
+        coins = await disk.read("coins") if await disk.exists("coins") else b""
+        if message.body != "balance":
+            await disk.append("coins", b"o" * message.body)
+            deposits += 1
+            if deposits % RARE == 0:
+                coins = await disk.read("coins")
+                if not is_atomic:
+                    await disk.remove("coins")
+                await disk.write("new", coins)
+                await disk.rename("new", "coins")
+        message.reply(len(coins))
+
+
+class Bank(Scenario):
+    hosts = {"bank": partial(bank, is_atomic=True)}
+    tolerates = 1
+    faults = faults.kills()
+    message_noise = ()
+
+    @operation(amount=[1])
+    async def deposit(self, client, amount):
+        await client.request("bank", amount, timeout=0.5)
+
+    @operation()
+    async def balance(self, client):
+        return await client.request("bank", "balance", timeout=0.5)
+
+
+class LosingBank(Bank):
+    hosts = {"bank": partial(bank, is_atomic=False)}
+
+
+class PausedBank(Bank):
+    """Steps run during a pause, because it lasts."""
+
+    faults = faults.pauses()
+
+
+class Saver(ClusterMachine):
+    scenario = Bank
+    call_deposit = None
+
+    def __init__(self):
+        super().__init__()
+        self.saved = 0
+
+    @rule(amount=st.integers(1, 9))
+    def save(self, amount):
+        with suppress(Failed, Unknown):
+            self.cluster.call("deposit", amount)
+            self.saved += amount
+
+    @rule()
+    def nothing_is_lost(self):
+        with suppress(Failed, Unknown):
+            assert self.cluster.call("balance") >= self.saved, "coins were lost"
+
+
+class Loser(Saver):
+    scenario = LosingBank
+
+
+def search(machine, tmp_path, examples=20, steps=50, print_blob=False, **options):
+    """Run a machine, and return the notes of its summary."""
+    chosen = ExploreOptions(folder=tmp_path, **options)
+    with use(chosen):
+        given = settings(max_examples=examples, stateful_step_count=steps, print_blob=print_blob, database=None, phases=[Phase.generate])
+        run_state_machine_as_test(seed(1)(machine), settings=given)
+    return chosen.notes
+
+
+@pytest.mark.smoke
+def test_one_kill_inside_a_rule_shows_in_a_later_assertion(tmp_path):
+    with pytest.raises(AssertionError, match="coins were lost"):
+        search(Loser, tmp_path, 30)
+
+
+@pytest.mark.smoke
+def test_a_pass_counts_its_single_faults_and_held_steps(tmp_path):
+    notes = search(Saver, tmp_path)
+    assert "single faults" in notes["single"]
+    assert "rule-not-repeated" not in str(notes)
+
+
+@pytest.mark.nightly
+def test_the_counts_do_not_depend_on_the_jobs(tmp_path):
+    alone, shared = search(Saver, tmp_path, 40), search(Saver, tmp_path, 40, jobs=2)
+    assert (alone["single"], alone["struck"]) == (shared["single"], shared["struck"])
+
+
+@pytest.mark.smoke
+def test_a_rule_that_cannot_run_twice_gives_a_doubt_and_no_failure(tmp_path):
+    taken = set()
+
+    class Forgetful(Saver):
+        def __init__(self):
+            super().__init__()
+            self.name = ()
+
+        @rule(part=st.integers(0, 10**12))
+        def register(self, part):
+            """Use a store outside the simulation, which outlives the run."""
+            self.name += (part,)
+            if len(set(self.name)) > 3:
+                assert self.name not in taken, "the name is taken"
+                taken.add(self.name)
+
+    assert "rule-not-repeated" in str(search(Forgetful, tmp_path))
+
+
+@pytest.mark.nightly
+def test_an_invariant_that_makes_calls_raises_no_alarm(tmp_path):
+    class Watcher(Saver):
+        nothing_is_lost = None
+
+        @invariant()
+        def keeps_coins(self):
+            with suppress(Failed, Unknown):
+                assert self.cluster.call("balance") >= self.saved
+
+    assert "single faults" in search(Watcher, tmp_path)["single"]
+
+
+@pytest.mark.smoke
+def test_ids_from_arguments_and_from_draws_never_collide(tmp_path):
+    class Naming(Saver):
+        scenario = PausedBank
+        save = nothing_is_lost = None
+
+        def __init__(self):
+            super().__init__()
+            self.names = set()
+
+        @rule(name=st.uuids())
+        def open_account(self, name):
+            self.names.add(name)
+            Saver.save(self, 1)
+
+        @rule(data=st.data())
+        def a_new_name_is_free(self, data):
+            assert data.draw(st.uuids()) not in self.names
+
+    assert "single faults" in search(Naming, tmp_path, 40)["single"]
+
+
+@pytest.mark.smoke
+def test_a_read_of_a_consumed_value_is_left_out(tmp_path):
+    class Spending(Saver):
+        scenario = PausedBank
+        nothing_is_lost = None
+        receipts = Bundle("receipts")
+
+        @rule(target=receipts)
+        def get_receipt(self):
+            self.save(1)
+            return self.saved
+
+        @rule(receipt=consumes(receipts))
+        def discard(self, receipt):
+            self.save(1)
+
+        @rule(receipt=receipts)
+        def is_covered(self, receipt):
+            assert receipt <= self.saved
+
+    assert "rule-not-repeated" not in str(search(Spending, tmp_path, 80))
+
+
+@pytest.fixture
+def only_aimed(monkeypatch):
+    monkeypatch.setattr(allotment, "_IN_PLACE_OF_CALLS", {allotment.AIMED: 1})
+
+
+@pytest.mark.usefixtures("only_aimed")
+def test_a_violation_counts_although_a_range_depends_on_the_run(tmp_path):
+    class Doubling(Loser):
+        @rule(data=st.data())
+        def save(self, data):
+            with suppress(Failed, Unknown):
+                super().save(data.draw(st.integers(1, self.cluster.call("balance") % 7 + 1)))
+
+    with pytest.raises(AssertionError, match="coins were lost"):
+        search(Doubling, tmp_path, 30)
+
+
+@pytest.mark.usefixtures("only_aimed")
+@pytest.mark.parametrize("limit", [7, 50])
+def test_no_aimed_run_exceeds_the_step_count_or_skips_the_overridden_check(limit, tmp_path):
+    class Counted(Saver):
+        scenario = PausedBank
+        checks = 0
+
+        def check_invariants(self, *arguments, **keywords):
+            self.checks += 1
+            self.checked_at = self.cluster.now if self.checks > 1 else 0.0
+            assert self.checks <= limit + 1
+            super().check_invariants(*arguments, **keywords)
+
+        @rule()
+        def no_time_has_passed_unseen(self):
+            assert self.cluster.now == self.checked_at
+
+    assert "single faults" in search(Counted, tmp_path, 12, steps=limit)["single"]
+
+
+@pytest.mark.usefixtures("only_aimed")
+def test_a_strategy_that_reads_a_variable_gives_its_present_value(tmp_path):
+    latest = []
+
+    class Mirrored(Saver):
+        scenario = PausedBank
+
+        def __init__(self):
+            super().__init__()
+            latest[:] = [self]
+
+        @rule(saved=st.builds(lambda: latest[0].saved))
+        def is_current(self, saved):
+            assert saved == self.saved
+
+    assert "rule-not-repeated" not in str(search(Mirrored, tmp_path, 12))
+
+
+@pytest.mark.usefixtures("only_aimed")
+def test_the_blob_of_an_aimed_run_repeats_its_fault(tmp_path, monkeypatch):
+    with pytest.raises(AssertionError, match="coins were lost") as caught:
+        search(Loser, tmp_path / "first", 30, print_blob=True)
+    version, blob = re.search(r"@reproduce_failure\('(.*)', b'(.*)'\)", "\n".join(caught.value.__notes__)).groups()
+    monkeypatch.undo()
+    with pytest.raises(AssertionError, match="coins were lost"):
+        search(reproduce_failure(version, blob.encode())(type("Again", (Loser,), {})), tmp_path / "second", 1)
+
+
+@pytest.mark.usefixtures("only_aimed")
+def test_an_assumption_that_every_fault_breaks_does_not_fail_the_test(tmp_path):
+    class Picky(Saver):
+        @invariant()
+        def nothing_is_down(self):
+            assume(not self.cluster.down)
+
+    assert "4 schedules" in search(Picky, tmp_path, 4)["summary"]
