@@ -8,7 +8,7 @@ from functools import partial
 import pytest
 from hypothesis import Phase, assume, reproduce_failure, seed, settings
 from hypothesis import strategies as st
-from hypothesis.stateful import Bundle, consumes, invariant, rule, run_state_machine_as_test
+from hypothesis.stateful import Bundle, consumes, initialize, invariant, rule, run_state_machine_as_test
 
 from killpoint import ClusterMachine, Failed, Scenario, Unknown, faults, operation
 from killpoint.explore.support.options import ExploreOptions, use
@@ -218,10 +218,15 @@ def test_no_aimed_run_exceeds_the_step_count_or_skips_the_overridden_check(limit
         scenario = PausedBank
         checks = 0
 
+        @initialize()
+        def begin(self):
+            self.checks = 1  # `start` was a step too
+
         def check_invariants(self, *arguments, **keywords):
-            self.checks += 1
-            self.checked_at = self.cluster.now if self.checks > 1 else 0.0
-            assert self.checks <= limit + 1
+            if self.checks:
+                self.checks += 1
+                self.checked_at = self.cluster.now
+            assert self.checks <= limit
             super().check_invariants(*arguments, **keywords)
 
         @rule()

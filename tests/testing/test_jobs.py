@@ -112,7 +112,7 @@ def test_the_first_failure_does_not_depend_on_the_jobs():
     def check(state):
         assert len(state.cluster.history.operations) < 5 or not state.cluster.down, "planted"
 
-    kind, found = with_check(check), []
+    kind, found = with_rule(with_check(check)), []  # its first run is nearly empty, so a worker meets the failure
     for jobs in (1, 3):
         with pytest.raises(AssertionError, match="planted"):
             explore(kind, jobs, 40)

@@ -7,9 +7,10 @@ from contextlib import suppress
 
 import hypothesis
 
+from ....sim.base.run_options import UNPROBED
 from ....sim.engines.debugging import ignoring_breakpoints
 from ....sim.record import Record
-from ....sim.session import run
+from ....sim.session import execute
 from ...errors import PropertyFailedError
 from ...hypothesis_adapter.examples import collect_notes
 from ...hypothesis_adapter.manual_engine import ManualEngine
@@ -18,6 +19,7 @@ from ..replays.program import Program
 from ..replays.source import MachineSource
 from ..runs.step_log import WHOLE_MACHINE
 from ..search.config import Config
+from ..search.failed_run import repeats_failure
 
 __all__ = ["attach_blob", "complete_report"]
 
@@ -61,7 +63,6 @@ def _replay(record: Record, source: MachineSource) -> tuple[Sequence[str], Seque
     program = Program(source.kind)
     # An error of the replay must not hide the failure.
     with suppress(Exception), ignoring_breakpoints(), collect_notes() as notes, source.prepare_run(ManualEngine(), program):
-        again = run(schedule, source.kind.scenario).failure
-        if again is not None and again.signature == record.failure.signature:
+        if repeats_failure(execute(schedule, source.kind.scenario, UNPROBED), record):
             return program.list_lines(schedule), notes
     return (), ()

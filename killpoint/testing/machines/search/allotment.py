@@ -21,7 +21,7 @@ from typing import NamedTuple
 from ....explore.nemeses.base import Nemesis
 from ....explore.nemeses.director.calls import divide_operations
 from ....explore.nemeses.selection import requested
-from ....explore.nemeses.shares import Allocator, Share
+from ....explore.nemeses.shares import UNMEASURED, Allocator, Share
 from ....explore.support.options import current
 from ...hypothesis_adapter.rules import list_initializers
 from ..aiming.aimed_fault import NEMESES, list_aims_between
@@ -37,7 +37,7 @@ from .batch import BatchResult
 __all__ = ["AIMED", "EXPLORED", "FREE", "MIXED", "Allotment", "Turn", "choose_shares"]
 
 FREE, EXPLORED, AIMED, MIXED = "free", "explored", "aimed", "mixed"
-"""The rows, in the order of their first turns.  The first run is Hypothesis's own, because it reads the example database."""
+"""The rows, in the order of their first turns.  A first run that is free has no plan, and reads the example database."""
 
 _WITHOUT_RULES = {FREE: 1, EXPLORED: 15}
 """The standard rules alone seldom find what the nemeses miss."""
@@ -104,7 +104,9 @@ class Allotment:
         self._results = results
         order = [name for name in (FREE, EXPLORED, AIMED, MIXED) if name in shares]
         self._rows = {name: self._make_row(name, shares[name]) for name in order}
-        self._allocator = Allocator(list(self._rows.values()), {}, create_drawer(kind).make_context)
+        # Without rules of the user's, a short search is that of `explore`.
+        reserved = dict.fromkeys(range(UNMEASURED), EXPLORED) if EXPLORED in shares and not has_user_rules(kind) else {}
+        self._allocator = Allocator(list(self._rows.values()), reserved, create_drawer(kind).make_context)
         self.between = list_aims_between(kind, seed) if AIMED in shares else []
         self._chooser = AimChooser(self.between, _list_aim_kinds(kind))
         self._works: dict[str, list[float]] = {name: [] for name in order}

@@ -9,14 +9,15 @@ import hypothesis
 from msgspec.structs import replace
 
 from ....explore.campaign.loop import pin_failure
+from ....sim.base.run_options import FULL, UNPROBED, RunOptions
 from ....sim.engines.debugging import ignoring_breakpoints
 from ....sim.record import Record
 from ....sim.schedule import Schedule, is_rule_action
-from ....sim.session import run as run_schedule
+from ....sim.session import execute
 from ...hypothesis_adapter.rules import list_rule_signatures
 from ..runs.core import MachineCore
 
-__all__ = ["STEPS", "FailedRun", "hash_rules"]
+__all__ = ["STEPS", "FailedRun", "hash_rules", "repeats_failure"]
 
 __tracebackhide__ = True  # pytest shows the user's frames only
 
@@ -60,22 +61,30 @@ class FailedRun(BaseException):
     def reproduce(self) -> Record | None:
         """Return a run whose schedule repeats the failure, or None.  It has no steps if they have had no effect."""
         if not self.needs_machine:
-            record = self._repeat(self._without_steps.schedule)
-            if record is not None and record.digest == self.record.digest:
+            record = self._repeat(self._without_steps.schedule, UNPROBED)
+            if record is not None and record.digest == self.record.digest and repeats_failure(record, self.record):
                 return self.drop_steps()
-        return self._repeat(self.record.schedule)
+        record = self._repeat(self.record.schedule, FULL)
+        if record is None or record.failure is None or not repeats_failure(record, self.record):
+            return None
+        return record
 
     def drop_steps(self) -> Record:
         """Return the run of a failed property as a search without a machine would."""
         return pin_failure(self._without_steps, self._scenario)
 
-    def _repeat(self, schedule: Schedule) -> Record | None:
-        assert self.record.failure is not None
+    def _repeat(self, schedule: Schedule, options: RunOptions) -> Record | None:
         with suppress(Exception), ignoring_breakpoints():  # an error of the replay must not hide the failure
-            record = run_schedule(schedule, self._scenario)
-            if record.failure is not None and record.failure.signature == self.record.failure.signature:
-                return record
+            return execute(schedule, self._scenario, options)
         return None
+
+
+def repeats_failure(again: Record, failing: Record) -> bool:
+    """Return True if a run shows the failure of another.  It may lack the probes of a hang, which come last and can take a minute."""
+    assert failing.failure is not None
+    if again.failure is not None:
+        return again.failure.signature == failing.failure.signature
+    return failing.failure.name == "NoHang" and again.digest == failing.digest
 
 
 def hash_rules(kind: type[MachineCore]) -> str:

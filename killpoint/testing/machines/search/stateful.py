@@ -34,7 +34,7 @@ from ....sim.recovery import AllowanceSpent, pause_allowance, renew_allowance
 from ....sim.schedule import Inject, Schedule
 from ...hypothesis_adapter.examples import collect_notes, encode_choices
 from ...hypothesis_adapter.internals import StaleStepsError
-from ...hypothesis_adapter.machine_tests import build_test, repeat_steps
+from ...hypothesis_adapter.machine_tests import build_test, has_reproduce_failure, repeat_steps
 from ...hypothesis_adapter.rules import list_initializers
 from ..aiming.aimed_fault import prepare_fault
 from ..aiming.aimed_steps import AimedSteps
@@ -155,7 +155,7 @@ class MachineRun:
 def explore_stateful(kind: type[MachineCore], progress: Progress) -> FailedRun | Record | None:
     """Run examples until the configuration is satisfied.  Return a run to shrink, a failure that no schedule repeats, or None."""
     config, allotment = progress.config, None
-    if kind._kp_plans_runs():
+    if kind._kp_plans_runs() and not has_reproduce_failure(config.source.create):
         shares = choose_shares(kind, may_aim=config.settings.backend == "hypothesis")  # another backend may have symbolic choices
         allotment = Allotment(kind, config.seed, shares, progress.results)
     found = BatchSearch(progress, partial(_plan_batch, progress, allotment), partial(_run_batch, allotment)).find_failure()
