@@ -91,6 +91,7 @@ _QUOTED = re.compile(
 _BARE = re.compile(r"""[^\s'",;()&\\\[\]{}<]++(?![(\['"])""")
 _HEADER_VALUE = re.compile(r"""(?:(?:Bearer|Basic|Token|ApiKey) )?[^\s'"\\]+(?:(?<=;) [^\s'"\\]+)*""", re.IGNORECASE)
 _EXPRESSION = re.compile(r"[A-Za-z_.]+")
+_DOTTED_NAME = re.compile(r"[A-Za-z_]\w*(?:\.[A-Za-z_]\w*)*")
 _OPERAND = re.compile(r"[A-Za-z_][\w.]*[:`]")
 """A variable at the end of a condition, in a statement or in a story."""
 _CODE = re.compile(r"-?(?:self|cls)\.[A-Za-z_]|(?:Annotated|Optional)\[|[A-Za-z]+\|None\b")
@@ -250,9 +251,24 @@ def _find_values(text: str, name: re.Match[str]) -> Iterator[Span]:
         return
     if separator["comma"] and not is_distinctive(text[start:end]):  # a list of names, rather than a name and its value
         return
+    if _names_code(text, name, separator, quoted):
+        return
     yield start, end
     if text.startswith(_CHANGE, quoted.end()) and (new := _QUOTED.match(text, quoted.end() + len(_CHANGE))):
         yield _get_content(new)
+
+
+def _names_code(text: str, name: re.Match[str], separator: re.Match[str], quoted: re.Match[str]) -> bool:
+    """Return True if the quoted text after a name is the next module in a list, or a table or a column in SQL."""
+    value = text[slice(*_get_content(quoted))]
+    if not _DOTTED_NAME.fullmatch(value) or is_random(value):
+        return False
+    if separator["comma"]:
+        # One sign is not enough, because `("db.password", "a_phrase")` and `("token", "a_phrase")` are settings.
+        signs = text.endswith(".", 0, name.start()), "." in value, name[0].lower().endswith(("auth", "token", "credentials"))
+        return sum(signs) > 1
+    is_qualified = text.endswith('."', 0, name.start()) or text.startswith('."', quoted.end())
+    return is_qualified and separator["sign"] in ("=", "!=") and quoted[0].startswith('"')
 
 
 def _match_bare_value(text: str, name: re.Match[str], separator: re.Match[str]) -> re.Match[str] | None:
