@@ -6,9 +6,12 @@ from collections.abc import Sequence
 
 from ..properties.history import Complete
 from ..properties.models.plain.calls import list_subclasses
-from ..sim.scenario import Failed
+from ..sim.scenario import Failed, Unknown
 
-__all__ = ["make_refusal"]
+__all__ = ["describe_uncaught", "make_refusal"]
+
+_REFUSAL = "_kp_is_refusal"
+"""The attribute that marks the exceptions of `make_refusal`."""
 
 
 def make_refusal(declared: Sequence[type[Exception]], end: Complete) -> Exception:
@@ -19,5 +22,22 @@ def make_refusal(declared: Sequence[type[Exception]], end: Complete) -> Exceptio
             # The class's own constructor and text may need attributes that the history lacks.
             members = {"__init__": BaseException.__init__, "__str__": BaseException.__str__, "__module__": kind.__module__}
             error: Exception = type(kind.__name__, bases, members)(str(end.error).partition(": ")[2])
-            return error
-    return Failed(end.error)
+            break
+    else:
+        error = Failed(end.error)
+    vars(error)[_REFUSAL] = True
+    return error
+
+
+def describe_uncaught(rule: str, error: Failed | Unknown) -> str:
+    """Return the advice for the outcome of a call that has escaped from a rule or an invariant."""
+    if _REFUSAL in vars(error):
+        return (
+            f"{rule}() got the declared refusal {type(error).__name__}.  The system gave this answer itself, so it may have lost data.  "
+            "Check whether the refusal is right in this state."
+        )
+    return (
+        f"{rule}() did not catch {'Failed' if isinstance(error, Failed) else 'Unknown'}.  "
+        "Under faults, a call can end that way in a correct system too.  "
+        "Catch it, as in `with contextlib.suppress(Failed, Unknown):`.  After Unknown, the call may still take effect."
+    )

@@ -18,6 +18,7 @@ from ....explore.explain.changes.snapshots import Copier
 from ....properties._secrets.masking import mask_document
 from ....properties.rendering import render
 from ....report.value_secrets import list_parts
+from ....sim.scenario.earlier_results import Earlier
 from ....sim.schedule import Action, Schedule
 from ...hypothesis_adapter.examples import Draw
 from ...hypothesis_adapter.manual_engine import Results
@@ -115,6 +116,8 @@ class Program:
     def _format(self, value: Any) -> str:
         """Return an expression for a value, and import its classes.  Killpoint's structs are written without their defaults."""
         self._import_class(type(value))
+        if type(value) is Earlier:  # its `repr` is a phrase for reports
+            return f"Earlier({', '.join(map(repr, dataclasses.astuple(value)))})"
         if not isinstance(value, msgspec.Struct) or not type(value).__module__.startswith("killpoint."):
             self._import_classes(value, [])
             self._has_hidden_field |= any(part.is_hidden for part in list_parts(value))
@@ -124,8 +127,16 @@ class Program:
             default = field.default if field.default_factory is msgspec.NODEFAULT else field.default_factory()
             item = getattr(value, field.name)
             if item != default:
-                arguments.append(f"{field.name}={self._format(item)}")
+                arguments.append(f"{field.name}={self._format_field(item)}")
         return f"{type(value).__name__}({', '.join(arguments)})"
+
+    def _format_field(self, item: Any) -> str:
+        """Return an expression for a field of an action.  The arguments of its calls may be references to earlier results."""
+        if isinstance(item, Mapping):
+            return f"{{{', '.join(f'{self._format(key)}: {self._format(value)}' for key, value in item.items())}}}"
+        if type(item) is tuple and item and all(isinstance(part, msgspec.Struct) for part in item):
+            return f"({', '.join(map(self._format, item))}{',' if len(item) == 1 else ''})"
+        return self._format(item)
 
     def _import_classes(self, value: Any, parents: list[object]) -> None:
         if any(parent is value for parent in parents):

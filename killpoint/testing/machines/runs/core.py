@@ -31,6 +31,7 @@ from ...cluster import Cluster
 from ...errors import PropertyFailedError, is_failure
 from ...hypothesis_adapter.examples import DrawWatcher
 from ...hypothesis_adapter.rules import list_strategies, postpone_initializers, wrap_rules
+from ...refusals import describe_uncaught
 from .following import Follower
 from .link import Guide, Link, RunDeferred
 from .members import AsyncMemberError, is_users, list_user_rules, refuse_coroutine
@@ -43,11 +44,6 @@ __all__ = ["MachineCore"]
 exclude_own_constants()
 
 __tracebackhide__ = True  # pytest shows the user's frames only
-
-_OUTCOME_ADVICE = (
-    "{name}() did not catch {outcome}.  Under faults, a call can end that way in a correct system too.  "
-    "Catch it, as in `with contextlib.suppress(Failed, Unknown):`.  After Unknown, the call may still take effect."
-)
 
 
 class MachineCore(RuleBasedStateMachine):
@@ -373,7 +369,7 @@ def _count_calls(function: Callable[..., Any]) -> Callable[..., Any]:
                 return refuse_coroutine(function, function(self, **arguments))
         except (Failed, Unknown) as error:
             if not hasattr(error, "__notes__"):  # an invariant can run inside a rule
-                error.add_note(_OUTCOME_ADVICE.format(name=function.__name__, outcome="Failed" if isinstance(error, Failed) else "Unknown"))
+                error.add_note(describe_uncaught(function.__name__, error))
             raise
 
     wrapped.is_counted = True  # type: ignore[attr-defined]
