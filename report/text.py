@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import groupby
 from types import MappingProxyType
-from typing import Literal, NamedTuple
+from typing import NamedTuple
 
 from ..properties._support.phrases import join_first
 from ..properties.history import History, Operation, Value
@@ -150,15 +150,16 @@ _FLOOD = 50
 def failing_lines(record: Record) -> list[str]:
     """Return each invalid verdict with its evidence.  A property that was listed twice appears once."""
     texts = [tuple(verdict_lines(verdict, record.history)) for verdict in record.verdicts if verdict.status is Status.INVALID]
-    return [line for lines in dict.fromkeys(texts) for line in lines] + explain_process_names(record)
+    lines = [line for text in dict.fromkeys(texts) for line in text]
+    return lines + explain_process_names(record, lines)
 
 
-def explain_process_names(record: Record) -> list[str]:
-    """Return a line that explains the first name such as `c1.2` in the evidence, if there is one."""
+def explain_process_names(record: Record, lines: Sequence[str]) -> list[str]:
+    """Return a line that explains the first name such as `c1.2` in the `lines` of the evidence, if there is one."""
     named = {number for verdict in record.verdicts if verdict.evidence is not None for number in verdict.evidence.operations}
     for operation in record.history.operations:
         client, _, suffix = operation.process.rpartition(".")
-        if operation.id in named and client and suffix.isdigit():
+        if operation.id in named and client and suffix.isdigit() and any(operation.process in line for line in lines):
             name = f"{clean(operation.process, 40)} is the client {clean(client, 40)}"
             return indent_lines([f"({name}, which gets a new number after each call with an unknown outcome)"])
     return []
@@ -235,13 +236,12 @@ _PATTERN = 2
 
 
 class ScheduleRow(NamedTuple):
-    """A line of a schedule.  Its `cells` are the time, the action, its condition and its effect.  Only an injected fault is a `fault`."""
+    """A line of a schedule.  Its `cells` are the time, the action, its condition and its effect."""
 
     time: float
     cells: tuple[str, ...]
-    kind: Literal["call", "fault", "other"] = "other"
-    is_obvious: bool = False
-    """Whether the effect only repeats the fault's target."""
+    action: int | None = None
+    """The position of its action in the schedule."""
 
 
 def run_lines(record: Record) -> list[str]:
@@ -250,11 +250,11 @@ def run_lines(record: Record) -> list[str]:
     return indent_lines(columns([row.cells for row in rows])) + ending
 
 
-def list_run_rows(record: Record) -> tuple[list[ScheduleRow], list[str]]:
-    """Return the rows of `run_lines`, and any line that counts the actions after the run's end."""
+def list_run_rows(record: Record, *, has_reads: bool = True) -> tuple[list[ScheduleRow], list[str]]:
+    """Return the rows of `run_lines`, and any line that counts the actions after the run's end.  `has_reads` is about the read-back."""
     schedule = record.schedule
     later = sum(action.at > record.ended for action in schedule.actions)
-    reads = list_decisive_reads(record)
+    reads = list_decisive_reads(record) if has_reads else []
     ending = []
     if later > _FEW_LATER:
         schedule, reads = schedule.replace(actions=schedule.actions[:-later]), []
@@ -319,16 +319,10 @@ def _list_rows(
         results.setdefault(strike.action, []).append(strike_text(strike, at_length=True, when=waited))
     rows = []
     shortened = cut_short(schedule, strikes, calmed)
-    struck = {strike.action: strike for strike in strikes if strike.struck}
     for place, action in enumerate(schedule.actions):
         what = action_text(action, at_length=True, cut_short=place in shortened)
         cells = format_action_time(times[place]), *what, "; ".join(results.get(place, ()))
-        if isinstance(action, Call):
-            rows.append(ScheduleRow(times[place], cells, "call"))
-        elif isinstance(action, Inject) and place in struck:
-            rows.append(ScheduleRow(times[place], cells, "fault", _is_obvious(struck[place], action)))
-        else:
-            rows.append(ScheduleRow(times[place], cells))
+        rows.append(ScheduleRow(times[place], cells, place))
     rows = _insert_steps(rows, schedule)
     rows += [ScheduleRow(calmed, (seconds(calmed), RECOVERY_LABEL, "", ""))] if calmed is not None else []
     for read in reads:
@@ -348,12 +342,6 @@ def _insert_steps(rows: list[ScheduleRow], schedule: Schedule) -> list[ScheduleR
         place = max(same_time[: step.after], default=place - 1) + 1
         merged.insert(place, ScheduleRow(step.at, (format_action_time(step.at), clean(step.describe(), 200), "", "")))
     return merged
-
-
-def _is_obvious(strike: Strike, action: Inject) -> bool:
-    if action.boundary is not None or strike.detail or strike.sites or strike.phase:
-        return False
-    return strike.hosts == (getattr(action.fault, "target", None),)
 
 
 def cut_short(schedule: Schedule, strikes: Iterable[Strike], calmed: float | None) -> frozenset[int]:

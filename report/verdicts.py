@@ -13,7 +13,7 @@ from ..properties.history import History, Operation, Outcome, render
 from ..properties.verdict import STATUS_PHRASES, Verdict
 from .formatting import call_text, clean, result_text
 
-__all__ = ["columns", "find_decisive_line", "indent_lines", "operation_lines", "verdict_lines"]
+__all__ = ["columns", "find_decisive_line", "indent_lines", "list_spellings", "operation_lines", "verdict_lines"]
 
 
 def verdict_lines(verdict: Verdict, history: History | None = None) -> list[str]:
@@ -28,7 +28,7 @@ def verdict_lines(verdict: Verdict, history: History | None = None) -> list[str]
     details = [clean(line, 2000) for line in verdict.evidence.lines]
     wanted = frozenset(verdict.evidence.operations)
     named = [operation for operation in history.operations if operation.id in wanted] if history is not None else []
-    unlisted = [one for one in named if not any(line.startswith((*_list_spellings(one), f"T{one.id} (")) for line in details)]
+    unlisted = [one for one in named if not any(line.startswith((*list_spellings(one), f"T{one.id} (")) for line in details)]
     return [*lines, *indent_lines(operation_lines(unlisted, history.operations if history is not None else ())), *indent_lines(details)]
 
 
@@ -37,7 +37,7 @@ def find_decisive_line(lines: Sequence[str], verdict: Verdict, history: History)
     if verdict.evidence is None or verdict.evidence.kind != "cannot-be-placed":
         return None
     decisive = verdict.evidence.operations[-1:]
-    calls = tuple(call for one in history.operations if one.id in decisive for call in _list_spellings(one))
+    calls = tuple(call for one in history.operations if one.id in decisive for call in list_spellings(one))
     if not any(line.startswith(calls) for line in verdict.evidence.lines):
         return None  # a row that `verdict_lines` adds explains nothing
     return max((place for place, line in enumerate(lines) if line.lstrip().startswith(calls)), default=None)
@@ -60,7 +60,7 @@ def _format_call(operation: Operation) -> str:
     return clean(f"{operation.process} {call_text(operation.function, operation.argument)}", 100)
 
 
-def _list_spellings(operation: Operation) -> tuple[str, ...]:
+def list_spellings(operation: Operation) -> tuple[str, ...]:
     """Return the texts with which a checker may begin the row of an operation: `c1 put('k', 1)` and `c1 put(('k', 1))`."""
     calls = call_text(operation.function, operation.argument), f"{operation.function}({render(operation.argument)})"
     return tuple(clean(f"{operation.process} {call}", 2000) for call in calls)

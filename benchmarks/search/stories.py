@@ -7,13 +7,12 @@ failures of `_story_shapes.py` are fixed schedules.
 
 The last faulty call is found without the story.  It is the last call of the mutant's code such that the run passes if the correct code
 takes over from that call on.  A row shows the call if it is on the same host and within 2.5 ms of the call's start.  The short
-form has the rows that the default report prints, of which faults do not count.  The long form has those of `-v`.
+form has the steps that the timeline prints, which may be requests to that host.  The long form has those of `-v`.
 """
 
 from __future__ import annotations
 
 import inspect
-import re
 import sys
 import tempfile
 import time
@@ -34,7 +33,9 @@ from killpoint.explore.explain.failure import explain_failure
 from killpoint.explore.findings.finding import BRIEF_TRIALS
 from killpoint.explore.shrink import Shrinker
 from killpoint.explore.storage.schedule_files import write_failure
-from killpoint.report.failures.story import StoryRow
+from killpoint.report.failures.story import StoryRow, TimelineRow
+from killpoint.report.failures.timeline import name_hosts
+from killpoint.report.formatting import seconds as format_seconds
 from killpoint.sim import codec
 from killpoint.sim.record import Record
 from killpoint.sim.session import run
@@ -64,9 +65,9 @@ class FaultyCall(NamedTuple):
     function: str
     caller: str
 
-    def matches(self, row: StoryRow) -> bool:
+    def matches(self, row: StoryRow | TimelineRow) -> bool:
         """Return True if the row shows this call.  A row of folded traffic shows no call."""
-        return row.kind != "folded" and row.host == self.host and abs(row.time - self.time) <= TOLERANCE
+        return row.kind != "folded" and self.host in (row.host, *getattr(row, "receivers", ())) and abs(row.time - self.time) <= TOLERANCE
 
 
 class Score(NamedTuple):
@@ -148,7 +149,7 @@ def score_story(protocol: str, mutant: str, path: Path) -> Score:
     seconds = time.process_time() - began
     story = report.story or sys.exit(f"{path} has no story: {' '.join(report.warnings)}")
     lines = report.lines("Schedule")
-    printed = [story.rows[int(number) - 1] for number in re.findall(r"^ {1,3}(\d+)  ", "\n".join(lines), re.MULTILINE)]
+    printed = [step for step in story.steps if any(f"{format_seconds(step.time)}    {name_hosts(step)}  " in line for line in lines)]
     call = find_last_faulty_call(filed.schedule, scenario)
     matching = list(filter(call.matches, story.rows))
     functions = {name for row in matching for line in row.stack for name in line.function.split(".")}
@@ -159,7 +160,7 @@ def score_story(protocol: str, mutant: str, path: Path) -> Score:
     else:
         named = "no"
     kinds = sorted({row.kind for row in matching})
-    is_printed = any(call.matches(row) and row.kind != "fault" for row in printed)
+    is_printed = any(map(call.matches, printed))
     return Score(protocol, mutant, len(story.rows), len(lines), is_printed, kinds, named, seconds, float(filed.made_by["shrink_seconds"]))
 
 

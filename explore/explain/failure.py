@@ -16,16 +16,17 @@ import msgspec
 from ...properties.graph_check import GraphCheck
 from ...report.cell_commands import translate_commands
 from ...report.failures.crash_report import CrashReport, crash_report_lines, suggestion_lines
-from ...report.failures.exceptions import assertion_lines, exception_lines, fit_exceptions
+from ...report.failures.exceptions import assertion_lines, exception_lines
 from ...report.failures.fitting import abridge_line, fit_lines, wrap_line
 from ...report.failures.notes import note_lines
-from ...report.failures.places import place_lines
+from ...report.failures.places import fit_places, place_lines
 from ...report.failures.races import RaceReport, race_report_lines
 from ...report.failures.redelivery import Redelivery, redelivery_lines
-from ...report.failures.sections import fit_output, fit_races, fit_schedule, fit_violation
+from ...report.failures.sections import fit_races, fit_violation
 from ...report.failures.shared_state import SharedStateCause, shared_cause_lines
-from ...report.failures.statements import StatementReport, statement_report_lines
-from ...report.failures.story import MAIN_ROWS, Story, fact_lines, fit_story, story_lines
+from ...report.failures.statements import StatementReport
+from ...report.failures.story import Story, fact_lines, story_lines
+from ...report.failures.timeline import build_timeline, fit_timeline
 from ...report.formatting import clean
 from ...report.run_secrets import note_run_secrets
 from ...report.text import failing_lines, output_lines, run_lines
@@ -41,7 +42,7 @@ from .ext4_check import Ext4Check, check_on_ext4, ext4_lines
 from .failed_start import is_failed_start
 from .graph_confirm import confirm_on_graph, graph_lines
 from .longer_calm import find_sufficient_calm
-from .next_questions import choose_questions
+from .needed_faults import describe_needed_faults
 from .races import explain_races
 from .redelivery import explain_redelivery
 from .shared_state import explain_shared_state
@@ -61,17 +62,13 @@ _WAIT_SHARE, _LEAST = 1 / 3, 5.0
 _BRIEF_STORY = 15.0
 """Seconds for the story when shrinking is off.  The value is a judgement."""
 
-_HEIGHT = 24
-"""The lines of a short report besides its schedule and "Where to look"."""
-_LOOK_ENDS = 66
-"""The line by which "Where to look" should end."""
-_ROOMS = {"places": 25, "violation": 14, "raised": 7, "story": 16, "races": 20, "output": 6, "files": 12, "causes": 12, "notes": 10}
-"""The most lines of each section that may be cut.  The schedule is not among them."""
-_CUTS = (
-    {"output": 3, "files": 5, "raised": 5, "violation": 10, "notes": 6, "races": 12, "story": MAIN_ROWS + 2},
-    {"files": 2, "output": 1, "story": MAIN_ROWS, "raised": 3, "notes": 4, "causes": 7, "races": 9, "violation": 8},
-    {"files": 1, "notes": 2, "causes": 4, "story": 4, "races": 5},
-)
+_USUAL_HEIGHT, _MOST_HEIGHT = 26, 35
+"""The lines of a short report that context may fill, and the most lines.  The commands and the result of a replay add up to five."""
+_FEWEST_STEPS = 8
+"""The lines that the timeline keeps besides its actions, however long the other sections are.  That is enough for a lost update."""
+_ROOMS = {"violation": 14, "asserted": 4, "causes": 9, "places": 13, "races": 16, "notes": 10}
+"""The most lines of each section besides the timeline."""
+_CUTS = ({"notes": 6, "violation": 10, "places": 9, "races": 12}, {"notes": 3, "causes": 6, "violation": 7, "races": 9, "places": 5})
 """The sizes to which the sections are cut, in this order, until the report fits."""
 _NO_ACTION = "    (no action is needed)"
 
@@ -96,22 +93,22 @@ class FailureReport(msgspec.Struct, frozen=True):
     """A `calm` with which the run passes."""
     failed_start: bool = False
     """Whether an app could not start.  Its exception is then the whole explanation."""
-    questions: tuple[tuple[str, ...], ...] = ()
-    """The arguments of the `killpoint ask` commands to run next."""
+    needed_faults: tuple[str, ...] = ()
+    """Sentences about the unusual faults without which the run passes."""
 
     def lines(self, heading: str | None, *, evidence: bool = True, verbose: bool = False) -> list[str]:
-        """Return the evidence, the schedule, the places, the story, the other explanations and the notes.
+        """Return the evidence, the causes, the timeline and the notes.
 
         Args:
-            heading: Introduces the schedule.  None leaves the schedule out, for a caller that has shown it.
+            heading: Introduces the schedule.  None leaves it out of the long form, for a caller that has shown it.
             evidence: False leaves the evidence out, for a caller that shows the program's own exception.
-            verbose: True gives every section in full.  Otherwise the report of a failure is cut to fit a screen.
+            verbose: True gives the long form, which has the schedule, the request trees and the story in place of the timeline.
         """
         record = self.record
+        if self.is_short(verbose=verbose):
+            return self._fit(heading or "Timeline", evidence=evidence)
         # A replay in full, which passes no heading, always has the rows, because `--row` takes their numbers.
         story = None if heading is not None and self._repeats_story() else self.story
-        if self.is_short(verbose=verbose):
-            return self._fit(heading, story, evidence=evidence)
         lines = failing_lines(record) if evidence else []
         lines += assertion_lines(self.story)
         if heading is not None:
@@ -127,54 +124,57 @@ class FailureReport(msgspec.Struct, frozen=True):
         """Return True if `lines` cuts the report.  `KILLPOINT_VERBOSE` stands for `verbose` in scripts, which have no `-v`."""
         return self.record.failure is not None and not verbose and os.environ.get("KILLPOINT_VERBOSE", "") in ("", "0")
 
-    def _fit(self, heading: str | None, story: Story | None, *, evidence: bool) -> list[str]:
+    def _fit(self, heading: str, *, evidence: bool) -> list[str]:
         """Return the short report."""
-        sections = self._list_sections(heading, story)
+        # A race's lines already show what its host did, and the exception of a failed start is its whole explanation.
+        story = None if self.failed_start or self._repeats_story() else self.story
+        timeline = build_timeline(self.record, story, self.crash_report)
+        sections = self._list_sections(timeline.list_calls())
         if not evidence:
             del sections["violation"]
         if self.failed_start:
-            del sections["places"], sections["story"], sections["raised"], sections["output"]
-        parts = {name: fit(_ROOMS.get(name, 0)) for name, fit in sections.items()}
-        above = len(parts.get("violation", ())) + len(parts["schedule"])
-        if "places" in parts and above + len(parts["places"]) > _LOOK_ENDS:
-            parts["places"] = sections["places"](_LOOK_ENDS - above)
-        height = _HEIGHT + len(parts["schedule"]) + max(len(parts.get("places", ())), _ROOMS["places"] // 2)
-        for name, least in chain.from_iterable(cuts.items() for cuts in _CUTS):
+            del sections["places"]
+        parts = {name: fit(_ROOMS[name]) for name, fit in sections.items()}
+        title, warnings = wrap_line(f"{heading}:"), self._wrap_warnings()
+
+        def count_others() -> int:
+            return sum(map(len, parts.values())) + len(title) + len(warnings)
+
+        least = len(fit_timeline(timeline, 0)) + _FEWEST_STEPS
+        needed = len(fit_timeline(timeline, least))
+        for name, size in chain.from_iterable(cuts.items() for cuts in _CUTS):
             room = min(len(parts.get(name, ())), _ROOMS[name])
-            while room > least and sum(map(len, parts.values())) > height:
+            while room > size and count_others() + needed > _MOST_HEIGHT:
                 room -= 1
                 parts[name] = sections[name](room)
-        return [line for lines in parts.values() for line in lines]
+        room = max(_MOST_HEIGHT - count_others(), least)
+        rows = fit_timeline(timeline, room, max(_USUAL_HEIGHT - count_others(), least))
+        notes = parts.pop("notes")
+        return [*chain.from_iterable(parts.values()), *title, *(rows or [_NO_ACTION]), *notes, *warnings]
 
-    def _list_sections(self, heading: str | None, story: Story | None) -> dict[str, Callable[[int], list[str]]]:
-        """Return the sections of the short report in their order, each as a function of its room."""
-        record, table = self.record, self.statement_report
+    def _list_sections(self, calls: set[int]) -> dict[str, Callable[[int], list[str]]]:
+        """Return the sections of the short report in their order, each as a function of its room.  The timeline has the `calls`."""
+        record, story = self.record, self.story or Story()
         crashes = self.crash_report or CrashReport()
-        files = crash_report_lines(msgspec.structs.replace(crashes, suggestions=()))
-        causes = suggestion_lines(crashes) + fact_lines(self.story) + redelivery_lines(self.redelivery)
-        causes = self._advise_calm() + causes + shared_cause_lines(self.shared_cause)
+        causes = [*self._advise_calm(), *suggestion_lines(crashes), *self.needed_faults]
+        if not crashes.suggestions:  # the variable that a restart forgot only restates a lost write
+            causes += fact_lines(story)
+        causes += redelivery_lines(self.redelivery) + shared_cause_lines(self.shared_cause)
         if self.graph_check is not None and self.graph_check.status == "disagreement":
             causes = graph_lines(self.graph_check) + causes
-        notes = note_lines(record)
+        notes = [clean(note, 600) for note in (*story.notes, crashes.note) if note]
+        notes += note_lines(record, has_log=self.story is None)
         if self.ext4 is not None and self.ext4.occurs != "unknown":
             notes += ext4_lines(self.ext4)
-        if story is not None:
-            notes += [clean(note, 600) for note in story.notes]
-            notes += table.notes if table else ()
-
-        actions = [] if heading is None else wrap_line(f"{heading}:") + (fit_schedule(record) or [_NO_ACTION])
+        if self.statement_report is not None:
+            notes += self.statement_report.notes
         return {
-            "violation": partial(fit_violation, record),
-            "asserted": lambda _room: fit_lines(assertion_lines(self.story), 4),
-            "schedule": lambda _room: actions,
-            "places": partial(place_lines, self.story),
-            "raised": partial(fit_exceptions, self.story),
-            "story": partial(fit_story, story) if story else partial(fit_lines, statement_report_lines(table)),
-            "races": partial(fit_races, self.race_report),
-            "output": partial(fit_output, record),
-            "files": partial(fit_lines, files),
+            "violation": partial(fit_violation, record, shown=calls),
+            "asserted": partial(fit_lines, assertion_lines(story)),
             "causes": partial(fit_lines, causes),
-            "notes": lambda room: fit_lines(notes, room) + self._wrap_warnings(),
+            "places": partial(fit_places, story),
+            "races": partial(fit_races, self.race_report),
+            "notes": partial(fit_lines, notes),
         }
 
     def _advise_calm(self) -> list[str]:
@@ -198,14 +198,17 @@ class FailureReport(msgspec.Struct, frozen=True):
     def list_remarks(self) -> list[str]:
         """Return the last lines of the report, which a page shows as they are."""
         checks = crash_report_lines(self.crash_report) + fact_lines(self.story) + ext4_lines(self.ext4) + redelivery_lines(self.redelivery)
-        return [*checks, *self._advise_calm(), *note_lines(self.record), *shared_cause_lines(self.shared_cause), *self.warnings]
+        return [*checks, *self._advise_calm(), *self._list_notes(), *shared_cause_lines(self.shared_cause), *self.warnings]
+
+    def _list_notes(self) -> list[str]:
+        return [*self.needed_faults, *note_lines(self.record)]
 
     def to_dict(self) -> dict[str, object]:
         """Return the explanations and the notes for a JSON document."""
         fields = {
-            name: value for name, value in msgspec.structs.asdict(self).items() if name not in ("record", "failed_start", "questions")
+            name: value for name, value in msgspec.structs.asdict(self).items() if name not in ("record", "failed_start", "needed_faults")
         }
-        return {**fields, "graph_check": None if self.graph_check is None else self.graph_check.status, "notes": note_lines(self.record)}
+        return {**fields, "graph_check": None if self.graph_check is None else self.graph_check.status, "notes": self._list_notes()}
 
 
 def explain_failure(
@@ -261,9 +264,9 @@ def explain_failure(
             story = attempt("story", lambda: build_story(shown, scenario, is_over), always=True)
     cap_note = limit.describe_cap()
     limit = limit.start_another(max(limit.left, _LEAST) if seconds else _LEAST)
-    asks = choose_questions(shown, scenario, story)
     # The cause and its fix come first.  The other searches come last, because they may use all the time that is left.
     crashes = attempt("files after the crash", lambda: explain_crashes(record, scenario, limit_trials()))
+    needed = attempt("runs without unusual faults", lambda: describe_needed_faults(record, scenario)) or ()
     races = attempt("interleaving", lambda: explain_races(record, scenario, is_over))
     graph = attempt("check on the history graph", lambda: confirm_on_graph(record, scenario))
     shared = attempt("check for shared state", lambda: explain_shared_state(record, scenario, is_over))
@@ -281,9 +284,9 @@ def explain_failure(
         cause = "was interrupted" if stop() else "reached the time limit"
         if not stop() and (cap_note := limit.describe_cap() or cap_note):
             cause += f" ({cap_note})"
-        warnings += wrap_line(f"Explaining {cause}, and left out (`killpoint replay` adds them): {', '.join(dict.fromkeys(unfinished))}.")
+        warnings.append(f"Explaining {cause} at the {unfinished[0]}.  `killpoint replay` adds what is left out.")
     failed_start = is_failed_start(record, scenario)
-    return FailureReport(shown, statements, races, graph, crashes, ext4, shared, tuple(warnings), story, held, calm, failed_start, asks)
+    return FailureReport(shown, statements, races, graph, crashes, ext4, shared, tuple(warnings), story, held, calm, failed_start, needed)
 
 
 def command_lines(path: Path, report: FailureReport | None = None, replay: str | None = None) -> list[str]:
@@ -294,9 +297,7 @@ def command_lines(path: Path, report: FailureReport | None = None, replay: str |
 
 
 def ask_lines(path: Path, report: FailureReport | None) -> list[str]:
-    """Return the commands that question the schedule in `path`.  A failure without an explanation gets `errors`, which suits any run."""
+    """Return the command that questions the schedule in `path`.  A failure without a story gets `errors`, which suits any run."""
     file = f"./{path}" if str(path).startswith("-") else str(path)
-    questions = () if report is None else report.questions
-    # No quoting makes a control character safe on a terminal, so a question that names one is left out.
-    printable = [question for question in questions if all(word.isprintable() for word in question)]
-    return [translate_commands(f"Ask:      killpoint ask {shlex.join([file, *question])}") for question in printable or [("errors",)]]
+    question = "errors" if report is None or report.story is None else "trace"
+    return [translate_commands(f"Ask:      killpoint ask {shlex.quote(file)} {question}")]

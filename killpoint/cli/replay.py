@@ -143,12 +143,12 @@ def _debug(replayed: Run, break_at: float | None, host: str | None, row: int | N
 def _format_report(replayed: Run, report: FailureReport, asked: float | None, options: Namespace) -> list[str]:
     """Return the short report of a failure, or else the timeline, the host states at time `asked`, the schedule and the verdicts."""
     record = report.record
-    heading = f"Schedule ({conditions_text(record)})"
+    conditions = f"({conditions_text(record)})"
     ending = [replayed._advise_hash_seed(), _describe_comparison(replayed, variant=asks_for_variant(options))]
     ending = list(filter(None, ending))
     ending += map(format_doubt, _list_doubts(replayed))
     if report.is_short(verbose=options.verbose or options.all or asked is not None):
-        return report.lines(heading) + wrap_lines(ending)
+        return report.lines(f"Timeline {conditions}") + wrap_lines(ending)
     until = None if asked is None else end_of(asked)
     lines = []
     if options.all or asked is not None or report.story is None:
@@ -158,7 +158,8 @@ def _format_report(replayed: Run, report: FailureReport, asked: float | None, op
         lines += ["", f"At {instant(asked)}:", *(f"    {line}" for line in states)]
     if lines:
         lines.append("")
-    return [*lines, f"{heading}:", *run_lines(record), "", *verdict_summary_lines(record), *report.lines(None, verbose=True), *ending]
+    lines += [f"Schedule {conditions}:", *run_lines(record)]
+    return [*lines, "", *verdict_summary_lines(record), *report.lines(None, verbose=True), *ending]
 
 
 def _list_doubts(replayed: Run) -> list[Doubt]:

@@ -69,7 +69,7 @@ def run(options: Namespace) -> int:
     if options.html is not None:
         Timeline(record, explain=lambda: report, file=path).save(options.html)
         show([f"The diagram is in {options.html}"] if not options.json else [])
-    if report.questions and path is not None and not options.json:
+    if report.story is not None and path is not None and not options.json:
         show(ask_lines(path, report))
     return INTERRUPTED if interrupted and record.failure is None else exit_code_for(record.status)
 
@@ -128,11 +128,11 @@ def _format_report(report: FailureReport, folder: Path | None, scenario: type[Sc
     for function in scenario.mutant(schedule.mutant).operations():
         told = ", ".join(f"{ends[function, outcome]} {outcome.value}" for outcome in Outcome if ends[function, outcome])
         lines += [f"    {function}: {told}"] if told else []
-    heading = f"Schedule ({schedule.budget}; seed {schedule.seed})"
+    conditions = f"({schedule.budget}; seed {schedule.seed})"
     if report.is_short(verbose=verbose or folder is not None):  # a real run cannot be repeated with -v
-        lines += ["", *report.lines(heading)]
+        lines += ["", *report.lines(f"Timeline {conditions}")]
     else:
-        lines += ["", f"{heading}:", *run_lines(record), "", *verdict_summary_lines(record), *report.lines(None, verbose=True)]
+        lines += ["", f"Schedule {conditions}:", *run_lines(record), "", *verdict_summary_lines(record), *report.lines(None, verbose=True)]
     doubts = list(record.doubts)
     if report.shared_cause is None:
         doubts += find_shared_state_doubts(counts.shared_state)

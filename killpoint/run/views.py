@@ -16,12 +16,13 @@ from ..report.diagrams.spacetime_still import spacetime_still
 from ..report.failures.notes import note_lines
 from ..report.failures.places import place_lines
 from ..report.failures.races import RaceReport, race_report_lines
-from ..report.failures.sections import fit_schedule
+from ..report.failures.sections import fit_violation
 from ..report.failures.statements import statement_report_html
 from ..report.failures.story import CodePlace, Story, fact_lines, story_lines
 from ..report.failures.story_graph import build_story_graph
-from ..report.failures.story_html import story_html
-from ..report.text import timeline_lines, verdict_lines
+from ..report.failures.timeline import build_timeline
+from ..report.failures.timeline_html import failure_html
+from ..report.text import run_lines, timeline_lines, verdict_lines
 from ..report.wire import build_statement_report
 from ..sim.record import Record
 
@@ -34,6 +35,8 @@ __all__ = ["Explanation", "Timeline"]
 
 _PRE = '<pre style="font-family: ui-monospace, Menlo, Consolas, monospace; white-space: pre-wrap">'
 """A notebook that is exported to HTML gives a bare `pre` the font of its text."""
+_EVIDENCE_LINES = 40
+"""The evidence that a notebook shows, which is about one screen."""
 
 
 class Timeline:
@@ -54,9 +57,11 @@ class Timeline:
     def _render(self, render: Callable[..., str]) -> str:
         report = self._explain()
         remarks = report.list_remarks()
-        if report.questions:
+        if report.story is not None:
             remarks += ask_lines(self._file, report)
-        return render(report.record, until=self._until, story=report.story, races=report.race_report, remarks=remarks)
+        return render(
+            report.record, until=self._until, story=report.story, races=report.race_report, crashes=report.crash_report, remarks=remarks
+        )
 
     def save(self, path: str | Path) -> None:
         """Write the HTML page to `path` atomically.
@@ -74,7 +79,7 @@ class Timeline:
 
 
 class Explanation:
-    """The story of a violation.  `print` and notebooks show its rows, and `killpoint.plots.graph` draws them.
+    """The story of a violation.  A notebook shows its timeline, `print` shows its rows, and `killpoint.plots.graph` draws them.
 
     Attributes:
         verdict: The violation.
@@ -130,7 +135,7 @@ class Explanation:
         )
 
     def _list_actions(self) -> list[str]:
-        return ["Schedule:", *fit_schedule(self._record)] if self._record.schedule.actions else []
+        return ["Schedule:", *run_lines(self._record)] if self._record.schedule.actions else []
 
     def _list_remarks(self) -> list[str]:
         return race_report_lines(self.races) + fact_lines(self.story) + note_lines(self._record)
@@ -139,7 +144,8 @@ class Explanation:
         return f"<Explanation of {self.verdict.name}: {len(self.graph)} events and operations>"
 
     def _repr_html_(self) -> str:
-        verdict = "\n".join([*verdict_lines(self.verdict, self._record.history), *self._list_actions()])
+        timeline = build_timeline(self._record, self.story)
+        verdict = "\n".join(fit_violation(self._record, _EVIDENCE_LINES, timeline.list_calls()))
         remarks = "\n".join(self._list_remarks())
-        parts = f"{_PRE}{escape(verdict)}</pre>{story_html(self.story)}{statement_report_html(self.statements)}"
-        return f"{parts}{_PRE}{escape(remarks)}</pre>"
+        parts = failure_html(timeline, self.story) + statement_report_html(self.statements, is_open=False)
+        return f"{_PRE}{escape(verdict)}</pre>{parts}{_PRE}{escape(remarks)}</pre>"

@@ -815,7 +815,8 @@ class Cluster:
                 problem = self._kp_try_saving(path)
                 report = explain_in_time(record, self.scenario)
                 commands = problem or command_lines(path, report)
-            lines = [*report.lines("Schedule", verbose=self._kp_options.verbose), *commands]
+            verbose = self._kp_options.verbose
+            lines = [*report.lines("Timeline" if report.is_short(verbose=verbose) else "Schedule", verbose=verbose), *commands]
             raise PropertyFailedError(lines, path, f"killpoint replay {shlex.quote(str(path))}", self.scenario, record)
 
     def _kp_try_saving(self, path: Path) -> list[str]:

@@ -252,7 +252,7 @@
   const stepRow = (forward) => {                  // skip hidden rows, and carry the unfolded state along
     const way = forward ? 1 : -1, before = storyRows[currentRow];
     let number = (before || forward ? currentRow : storyRows.length) + way;
-    while (storyRows[number] && getComputedStyle(storyRows[number]).display === "none") number += way;
+    while (storyRows[number] && !storyRows[number].checkVisibility()) number += way;
     const row = storyRows[number];
     if (!row) return;
     if (before?.open) { before.open = false; row.open = true; }
@@ -350,8 +350,9 @@
     const below = first === run.violation ? view.room : 30;
     if (first >= 0) scroll.scrollTop = view.Y[first] + below - scroll.clientHeight + heads.offsetHeight;
     if (first >= 0) scroll.scrollLeft = spot(first) + 80 - scroll.clientWidth;
-    const row = all("[data-mark=fault]").at(-1) ?? one("[data-mark=related]"), rows = row?.closest(".rows");
-    if (row) rows.scrollTop = row.offsetTop - rows.clientHeight / 2;
+    const row = one("[data-wrong]") ?? (one(".timeline") ? null : all("[data-mark=fault]").at(-1) ?? one("[data-mark=related]"));
+    const pane = one(".races"), hidden = row ? row.getBoundingClientRect().bottom + 40 - pane.getBoundingClientRect().bottom : 0;
+    if (hidden > 0) pane.scrollTop += hidden;      // 40 pixels leave room for the two rows that follow
     look();
     describe();
   }).observe(scroll);

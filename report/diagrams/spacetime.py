@@ -24,11 +24,13 @@ from ...properties.verdict import Status, Verdict
 from ...sim.record import Record, Strike
 from ...sim.recording.trace import TraceEvent
 from ...sim.schedule import Call
+from ..failures.crash_report import CrashReport
 from ..failures.race_html import race_report_html
 from ..failures.races import RaceReport
 from ..failures.statements import statement_report_html
 from ..failures.story import Story
-from ..failures.story_html import story_html
+from ..failures.timeline import build_timeline
+from ..failures.timeline_html import failure_html
 from ..formatting import clean, event_text, format_action_time, seconds
 from ..messages import arrows, message_types
 from ..page import asset, document, escape_html, wrap_in_iframe
@@ -70,8 +72,9 @@ def spacetime_html(
     races: RaceReport | None = None,
     remarks: Sequence[str] = (),
     story: Story | None = None,
+    crashes: CrashReport | None = None,
 ) -> str:
-    """Return the diagram as a complete HTML page, with `story`, the lines of `remarks` and `races` above it.
+    """Return the diagram as a complete HTML page, with the timeline of a `story` and `races` above it, and `remarks` beside it.
 
     Events after `until` (virtual seconds) are left out.
 
@@ -91,10 +94,12 @@ def spacetime_html(
     data = table(msgspec.structs.replace(record, ended=ended), events, layout, flights)
     items, decisive = evidence_items(record, events)
     statements = build_statement_report(msgspec.structs.replace(record, trace=tuple(events)), _STATEMENT_ROWS, story)
-    notes = "\n".join(map(escape_html, remarks))
-    reports = story_html(story, ended)
-    reports += (f"<pre>{notes}</pre>" if notes else "") + statement_report_html(statements) + race_report_html(races)
-    side = f"{_summary_html(record, heading, items, decisive)}{_PANEL}{_filters(message_types(flights), layout, events)}"
+    reports = "" if story is None else failure_html(build_timeline(record, story, crashes), story, ended)
+    reports += race_report_html(races) + statement_report_html(statements, is_open=story is None)
+    details = "<pre>" + "\n".join(map(escape_html, remarks)) + "</pre>" if remarks else ""
+    if story is None:  # a timeline has the schedule
+        details += f"<h2>Schedule</h2>{_schedule_html(record)}"
+    side = f"{_summary_html(record, heading, items, decisive, details)}{_PANEL}{_filters(message_types(flights), layout, events)}"
     body = f'<aside class="side">{side}</aside>{_main_html(record, layout, items, decisive, reports)}'
     return document(heading, "spacetime.css", body, data, _SCRIPTS)
 
@@ -117,8 +122,8 @@ def run_title(record: Record) -> str:
 # -- sidebar ----------------------------------------------------------------------------------------
 
 
-def _summary_html(record: Record, heading: str, items: Sequence[Item], decisive: Item | None) -> str:
-    """Return the top of the sidebar: the verdicts, the schedule and the statistics."""
+def _summary_html(record: Record, heading: str, items: Sequence[Item], decisive: Item | None, details: str) -> str:
+    """Return the top of the sidebar: the verdicts, the HTML of `details` and the statistics."""
     worst = record.status
     verdicts = sorted(record.verdicts, key=lambda verdict: [Status.INVALID, Status.UNKNOWN, Status.VALID].index(verdict.status))
     failed = [verdict for verdict in verdicts if verdict.status is worst is not Status.VALID]
@@ -129,7 +134,7 @@ def _summary_html(record: Record, heading: str, items: Sequence[Item], decisive:
     badge = f'<span class="badge {worst.value}">{worst.value}</span>'
     return (
         f'<header class="story"><h1>{escape_html(heading)}</h1><p>{badge}</p>{failures}'
-        f'<h2>Schedule</h2>{_schedule_html(record)}{others}<p class="facts">{escape_html(clean(_facts(record)))}</p></header>'
+        f'{details}{others}<p class="facts">{escape_html(clean(_facts(record)))}</p></header>'
     )
 
 

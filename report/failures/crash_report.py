@@ -16,6 +16,7 @@ __all__ = [
     "SourceLine",
     "Suggestion",
     "crash_report_lines",
+    "describe_damage",
     "place_text",
     "suggestion_lines",
 ]
@@ -121,6 +122,24 @@ def suggestion_lines(report: CrashReport) -> list[str]:
     for each in report.suggestions:
         lines += [f"Cause{f' on {each.host}' if several else ''}: {each.problem}.", f"    Fix: {each.fix}."]
     return [clean(line, 600) for line in lines]
+
+
+def describe_damage(crash: CrashSite) -> list[str]:
+    """Return the phrases of a timeline about a crash: the call at which it struck, the calls that it undid, and another file."""
+    phrases = [] if crash.before is None else [f"dies before {_call_text(crash.before)}"]
+    if crash.lost and crash.before is None and crash.after is not None and crash.after not in crash.lost:
+        phrases.append(f"dies after {_call_text(crash.after)}")
+    if crash.lost:
+        more = f" and {format_count(crash.more_lost, 'more call')}" if crash.more_lost else ""
+        phrases.append(f"loses {', '.join(dict.fromkeys(map(_call_text, crash.lost)))}{more}")
+    for file in crash.files[:1]:
+        if any(call.path == file.path for call in crash.lost):
+            continue
+        if file.difference:
+            phrases.append(f"is left with {file.path}, {_size_text(file)} ({file.difference.partition(';')[0]})")
+        elif not crash.lost and not file.preview.endswith("..."):  # a small file, such as a lock
+            phrases.append(f"is left with {file.path}, {_size_text(file)} {file.preview}".rstrip())
+    return [clean(phrase, 600) for phrase in phrases]
 
 
 def _site_lines(crash: CrashSite) -> list[str]:

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from ..formatting import clean, format_count, seconds
-from .fitting import abridge_line
 from .story import RaisedError, Story
 
-__all__ = ["assertion_lines", "exception_lines", "fit_exceptions"]
+__all__ = ["assertion_lines", "exception_lines"]
 
 _HEADING = "First new exceptions"
 
@@ -21,20 +20,6 @@ def exception_lines(story: Story | None) -> list[str]:
     if story is None or not story.exceptions:
         return []
     return [f"{_HEADING}:", *(line for error in story.exceptions for line in _describe(error))]
-
-
-def fit_exceptions(story: Story | None, room: int) -> list[str]:
-    """Return as many exceptions as fit `room` lines.  The latest that did not end a loop is left out first."""
-    if story is None or not story.exceptions:
-        return []
-    shown = list(story.exceptions)
-    while len(shown) > 1 and 1 + 2 * len(shown) > room:
-        shown.remove(min(reversed(shown), key=lambda error: error.ends_loop))
-    omitted = len(story.exceptions) - len(shown)
-    heading = f"{_HEADING} (-v shows {omitted} more):" if omitted else f"{_HEADING}:"
-    lines = [line for error in shown for line in _describe(error)]
-    rows = [row for line in lines for row in abridge_line(line, 2)]
-    return [heading, *(rows if len(rows) < room else (row for line in lines for row in abridge_line(line, 1)))]
 
 
 def _describe(error: RaisedError) -> list[str]:

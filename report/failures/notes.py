@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from ...sim.record import Handling, Record
-from ..forks import fork_lines
 from ..formatting import clean, clean_rows, seconds
 from ..handled import difference_lines, file_lines, rejection_lines, tail_lines, unanswered_lines
 from ..unreached import unreached_lines
@@ -15,10 +14,9 @@ _ROWS = 4
 """The most rows of a logged error."""
 
 
-def note_lines(record: Record) -> list[str]:
-    """Return the lines of all notes that apply to a run, which need not have failed."""
+def note_lines(record: Record, *, has_log: bool = True) -> list[str]:
+    """Return the lines of all notes that apply to a run, which need not have failed.  `has_log` adds the last logged error."""
     notes = (
-        fork_lines,
         unanswered_lines,
         guess_lines,
         rejection_lines,
@@ -28,7 +26,7 @@ def note_lines(record: Record) -> list[str]:
         tail_lines,
         unreached_lines,
     )
-    return [line for note in notes for line in note(record)]
+    return [line for note in notes if has_log or note is not logged_error_lines for line in note(record)]
 
 
 def guess_lines(record: Record) -> list[str]:

@@ -4,26 +4,48 @@ from __future__ import annotations
 
 from pathlib import PurePath
 
+from msgspec.structs import replace
+
 from ..cells import name_cells
 from ..formatting import clean, short
 from .fitting import WIDTH, abridge_line
 from .requests import request_lines
 from .story import CodePlace, Story
 
-__all__ = ["HEADING", "format_places", "place_lines"]
+__all__ = ["HEADING", "fit_places", "format_places", "place_lines"]
 
 HEADING = "Where to look"
-_FEWEST_LINES = 12
-"""The lines that the requests keep, however many the places take."""
+_LEADS = ("cancellation handler", "cleanup", "skipped use", "left", "write")
+"""The kinds of place that a short report adds to the place that raised or waits.  They show where a resource or a state was left."""
 
 
-def place_lines(story: Story | None, room: int | None = None) -> list[str]:
-    """Return a heading, the places and the requests, or no lines.  Requests are left out to fit about `room` lines."""
+def place_lines(story: Story | None) -> list[str]:
+    """Return a heading, the places and the requests, or no lines."""
     if story is None:
         return []
     places = format_places(story)
-    requests = request_lines(story, None if room is None else max(room - len(places), _FEWEST_LINES))
+    requests = request_lines(story)
     lines = places + requests if story.begins_with_places else requests + places
+    return [f"{HEADING}:", *lines] if lines else []
+
+
+def fit_places(story: Story | None, room: int) -> list[str]:
+    """Return the place that raised or waits, and the interrupted cleanups.  The first place is kept even if it exceeds `room`."""
+    if story is None:
+        return []
+    places = [place for place in story.places if place.kind in ("crash", "stall")][:1]
+    is_stall = any(place.kind == "stall" for place in places)
+    leads = (
+        (*_LEADS, "cancellation", "exception", "timeout", "caller") if is_stall else _LEADS
+    )  # a leak begins where a call was interrupted
+    places += [place for place in story.places if place.kind in leads]
+    lines: list[str] = []
+    for place in places:
+        rows = _describe(place)
+        if len(lines) + len(rows) >= room:
+            rows = _describe(replace(place, lines=(), chain=()))
+        if not lines or len(lines) + len(rows) < room:
+            lines += rows
     return [f"{HEADING}:", *lines] if lines else []
 
 

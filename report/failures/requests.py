@@ -13,8 +13,6 @@ __all__ = ["describe_omissions", "name_hosts", "request_lines", "shorten_apart"]
 
 _CONTEXT = 24
 """The most equal characters that are shown before the difference between two texts."""
-_FUNCTION_LINES = 4
-"""The most lines for the functions of one row, and for those of the omitted rows."""
 _DEEPEST = 8
 """The levels that are indented."""
 _SHORTEST = 24
@@ -48,33 +46,23 @@ def name_hosts(row: RequestRow) -> str:
     return clean(f"{row.sender} > {hosts}" if row.sender else hosts, 60)
 
 
-def request_lines(story: Story, room: int | None) -> list[str]:
-    """Return the rows of the lowest ranks that fit `room` lines, or all rows for None.  The last lines say what is left out."""
-    lines: list[str] = []
-    for count in range(len(story.requests), 0, -1):
-        rows = [row for row in story.requests if row.rank < count]
-        lines = _format_rows(rows, story.values, None if room is None else _FUNCTION_LINES)
-        for note in describe_omissions(story, rows):
-            lines += _wrap(f"    {note}", None if room is None else _FUNCTION_LINES, 6)
-        if room is None or len(lines) <= room:
-            break
-    return lines
+def request_lines(story: Story) -> list[str]:
+    """Return the rows of the trees.  The last lines say what they leave out."""
+    if not story.requests:
+        return []
+    notes = [line for note in describe_omissions(story) for line in _wrap(f"    {note}", None, 6)]
+    return _format_rows(story.requests, story.values) + notes
 
 
-def describe_omissions(story: Story, shown: Sequence[RequestRow]) -> list[str]:
-    """Return sentences about the requests and the user's functions that are not among the rows `shown`."""
-    hidden = sorted((row for row in story.requests if row not in shown), key=lambda row: row.rank)
-    count = story.other_requests + sum(row.count for row in hidden if row.kind != "start")
-    named = {name for row in shown for name in row.functions}
-    functions = dict.fromkeys([*(name for row in hidden for name in row.functions), *story.other_functions])
-    names = ", ".join(name for name in functions if name not in named)
-    parts = [f"Left out: {format_count(count, 'other request')}."] if count else []
-    if names:
-        parts.append(f"Also ran: {names}.")
+def describe_omissions(story: Story) -> list[str]:
+    """Return sentences about the requests and the user's functions that the trees lack."""
+    parts = [f"Left out: {format_count(story.other_requests, 'other request')}."] if story.other_requests else []
+    if story.other_functions:
+        parts.append(f"Also ran: {', '.join(story.other_functions)}.")
     return [clean(note, 2000) for note in (*story.request_notes, " ".join(parts)) if note]
 
 
-def _format_rows(rows: Sequence[RequestRow], values: Sequence[str], most: int | None) -> list[str]:
+def _format_rows(rows: Sequence[RequestRow], values: Sequence[str]) -> list[str]:
     times = max(len(seconds(row.time)) for row in rows)
     texts, outcomes = [row.text for row in rows], [row.outcome for row in rows]
     brief = _drop_classes(rows)
@@ -91,13 +79,11 @@ def _format_rows(rows: Sequence[RequestRow], values: Sequence[str], most: int | 
         line = f"{start}{text} {outcome}".rstrip() + end
         functions = ", ".join(brief[name] if name in named else name for name in row.functions)
         margin = len(indent) + 2
-        if most is not None and len(functions) > 2 * (WIDTH - margin) and not named.isdisjoint(row.functions):
-            functions = ", ".join(["\u2026", *(name for name in row.functions if name not in named)])
         named.update(row.functions)
         if functions and len(line) + len(functions) + 4 <= WIDTH:
             lines.append(f"{line}  [{clean(functions)}]")
         else:
-            lines += [line, *(_wrap(f"{'':{margin}}[{clean(functions, 2000)}]", most, margin + 1) if functions else ())]
+            lines += [line, *(_wrap(f"{'':{margin}}[{clean(functions, 2000)}]", None, margin + 1) if functions else ())]
         if row.remark:
             lines += _wrap(f"{'':{margin}}{clean(row.remark)}", 2, margin + 2)
     return lines

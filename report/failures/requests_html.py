@@ -10,32 +10,26 @@ from ..page import escape_html
 from .requests import describe_omissions, name_hosts
 from .story import RequestRow, Story, TraceRow
 
-__all__ = ["requests_html"]
+__all__ = ["format_trees", "split_trees"]
 
 _Row = TypeVar("_Row", bound=TraceRow)
-_OPEN_ROWS = 10
-"""The ranks of the rows that are unfolded at first.  So are the calls with a request among the next ranks."""
 
 
-def requests_html(story: Story) -> str:
-    """Return the trees with a note on what they leave out.  All text is masked and escaped."""
-    rows = story.requests
-    if not rows:
-        return ""
-    periods: list[tuple[float, float]] = []
-    for place, row in enumerate(rows):
-        if not row.depth:
-            tree = rows[place : _find_end(rows, place)]
-            period = row.time, max(max(each.time, each.ended or 0) for each in tree)
-        periods.append(period)
+def split_trees(rows: Sequence[RequestRow]) -> list[Sequence[RequestRow]]:
+    """Return the rows of each tree."""
+    return [rows[place : _find_end(rows, place)] for place, row in enumerate(rows) if not row.depth]
 
-    def format_request(place: int, inner: str) -> str:
-        ranks = _OPEN_ROWS * (2 if rows[place].kind == "call" else 1)
-        is_open = any(each.rank < ranks for each in rows[place : _find_end(rows, place)])
-        return _format_request(rows[place], periods[place], inner, is_open=is_open)
 
-    notes = "".join(f"<p>{escape_html(note)}</p>" for note in describe_omissions(story, rows))
-    return f'<div class="request-tree tex2jax_ignore mathjax_ignore">{_nest(rows, 0, len(rows), format_request)}{notes}</div>'
+def format_trees(trees: Sequence[Sequence[RequestRow]], story: Story | None = None, *, has_steps: bool = True) -> str:
+    """Return some trees, with a note on what the `story` leaves out.  All text is masked and escaped."""
+    body = "".join(_format_tree(tree, has_steps=has_steps) for tree in trees)
+    notes = "".join(f"<p>{escape_html(note)}</p>" for note in (describe_omissions(story) if story else ()))
+    return f'<div class="request-tree tex2jax_ignore mathjax_ignore">{body}{notes}</div>'
+
+
+def _format_tree(tree: Sequence[RequestRow], *, has_steps: bool) -> str:
+    period = tree[0].time, max(max(row.time, row.ended or 0) for row in tree)
+    return _nest(tree, 0, len(tree), lambda place, inner: _format_request(tree[place], period, inner, has_steps=has_steps))
 
 
 def _find_end(rows: Sequence[TraceRow], place: int) -> int:
@@ -52,20 +46,20 @@ def _nest(rows: Sequence[_Row], start: int, stop: int, format_row: Callable[[int
     return "".join(parts)
 
 
-def _format_request(row: RequestRow, period: tuple[float, float], inner: str, *, is_open: bool) -> str:
+def _format_request(row: RequestRow, period: tuple[float, float], inner: str, *, has_steps: bool) -> str:
     began, ended = period
     scale = 100 / ((ended - began) or 1)
     left, width = (row.time - began) * scale, ((row.ended or row.time) - row.time) * scale
     bar = f'<span class="period"><i style="margin-left:{min(left, 99):.1f}%;width:{width:.1f}%"></i></span>'
     heading = f"<span><b>{escape_html(name_hosts(row))}</b> {_describe(row)}</span><time>{seconds(row.time)}</time>{bar}"
     body = f"<p>{_escape(row.remark)}</p>" if row.remark else ""
-    if row.functions:
+    if row.functions and has_steps:
         steps = _nest(row.steps, 0, len(row.steps), lambda place, below: _format_step(row.steps[place], below))
         host = f"on {row.host}: " if row.others else ""  # the other hosts may have had other values
         body += f'<details class="steps"><summary>{_escape(host + ", ".join(row.functions))}</summary>{steps}</details>'
     if not body and not inner:
         return f'<div class="request"><div class="leaf">{heading}</div></div>'
-    return f'<details class="request"{" open" * is_open}><summary>{heading}</summary>{body}{inner}</details>'
+    return f'<details class="request" open><summary>{heading}</summary>{body}{inner}</details>'
 
 
 def _format_step(row: TraceRow, inner: str) -> str:

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from itertools import chain
+import re
+from collections.abc import Collection
 
 import msgspec
 
@@ -12,16 +12,15 @@ from ...properties.invariants.safety import describe_crash, describe_output
 from ...properties.models.plain.model import is_model_line
 from ...properties.verdict import Status, Verdict
 from ...sim.base.error_replies import ErrorReply
-from ...sim.record import LogLine, Record
-from ...sim.recording import is_error_row
-from ..formatting import clean, format_count, seconds
-from ..text import ScheduleRow, explain_process_names, list_run_rows
-from ..verdicts import columns, find_decisive_line, indent_lines, verdict_lines
-from .fitting import WIDTH, abridge_line, fit_evidence, fit_lines, fit_stacks, note_omission, wrap_line, wrap_lines
+from ...sim.record import Record
+from ..formatting import clean
+from ..text import explain_process_names
+from ..verdicts import find_decisive_line, indent_lines, list_spellings, verdict_lines
+from .fitting import abridge_line, fit_evidence, fit_lines, fit_stacks, wrap_lines
 from .races import Interleaving, Interruption, RaceLine, RaceReport, race_report_lines
-from .tracebacks import find_own_frame, fold_tracebacks, read_crash_frames
+from .tracebacks import find_own_frame, read_crash_frames
 
-__all__ = ["fit_output", "fit_races", "fit_schedule", "fit_violation"]
+__all__ = ["fit_races", "fit_violation"]
 
 _OTHER_FAILURES = 3
 """The lines for the other properties that failed."""
@@ -29,26 +28,25 @@ _FEWEST_LINES = 5
 """A lost update needs two reads, two writes and the interruption."""
 _FRAME = "        at "
 """The start of a frame in the indented evidence."""
-_ERRORS = "error", "critical"
-_OUTPUT_ROWS = 3
-"""The most rows for one line of output."""
-_ACTIONS, _CALL_ROWS = 25, 2
-"""The actions that a long schedule keeps, and the most rows for one call."""
 _SAME = 30
 """The characters by which a line is recognized after it was wrapped."""
-_LOGS = 500
-"""How many of the last log lines are examined.  A printed traceback has one for each row."""
+_ORDER_NOTE = re.compile(r" *\((?:an order of \d+ earlier|and \d+ more that could come next)")
+_REFUSED = "cannot be placed"
 
 
-def fit_violation(record: Record, room: int) -> list[str]:
-    """Return the failure with `room` lines of evidence, and a line for each other property that failed."""
+def fit_violation(record: Record, room: int, shown: Collection[int] = ()) -> list[str]:
+    """Return the failure with `room` lines of evidence, and a line for each other property that failed.
+
+    `shown` has the ids of the calls that the timeline shows.  The evidence does not repeat them.
+    """
     failure = record.failure
     if failure is None:
         return []
     reason, *evidence = verdict_lines(failure, record.history)
     idle = indent_lines(clean(line, 2000) for line in failure.evidence.idle) if failure.evidence else []
     evidence = _describe_exception(failure, record) or [line for line in evidence if line not in idle]
-    explained = evidence + explain_process_names(record)
+    evidence = _drop_calls(evidence, record, shown)
+    explained = evidence + explain_process_names(record, [reason, *evidence])
     if len(wrap_lines(explained)) <= room:
         evidence = explained
     others = dict.fromkeys(verdict_lines(verdict)[0] for verdict in record.verdicts if verdict.status is Status.INVALID)
@@ -63,6 +61,19 @@ def fit_violation(record: Record, room: int) -> list[str]:
         if not any(row.strip().startswith(line.strip()[:_SAME]) for row in rows):
             rows[:0] = abridge_line(line)
     return [*abridge_line(reason), *rows, *fit_lines(list(others), _OTHER_FAILURES, fewest=2)]
+
+
+def _drop_calls(evidence: list[str], record: Record, shown: Collection[int]) -> list[str]:
+    """Remove the rows of a table of calls.  Of a row that cannot be linearized, keep the call and the reason."""
+    calls = tuple(f"{call}  " for one in record.history.operations if one.id in shown for call in list_spellings(one))
+    kept = []
+    for line in evidence:
+        call = next(filter(line.lstrip().startswith, calls), None)
+        if call is not None and _REFUSED in line:
+            kept.append(f"    {call.partition(' ')[2].rstrip()} {line[line.index(_REFUSED) :]}")
+        elif call is None and not (calls and _ORDER_NOTE.match(line)):
+            kept.append(line)
+    return kept
 
 
 def _list_outcomes(failure: Verdict) -> list[str]:
@@ -98,31 +109,6 @@ def _describe_exception(failure: Verdict, record: Record) -> list[str]:
     return indent_lines(clean(line, 2000) for line in lines)
 
 
-def fit_schedule(record: Record) -> list[str]:
-    """Return the whole schedule.  Only a very long one loses its middle."""
-    rows, ending = list_run_rows(record)
-    omitted = len(rows) - _ACTIONS if len(rows) > _ACTIONS + 2 else 0
-    head = _ACTIONS // 2 if omitted else len(rows)
-    rows[head : head + omitted] = []
-    lines = indent_lines(columns([row.cells for row in rows]))
-    if any(len(line) > WIDTH for line in lines):
-        lines = indent_lines(columns([(row.cells[0], _describe_action(row)) for row in rows]))
-    indent = max((len(row.cells[0]) for row in rows), default=0) + 8
-    blocks = [
-        abridge_line(line, _CALL_ROWS, indent=indent) if row.kind == "call" else wrap_line(line, indent=indent)
-        for row, line in zip(rows, lines, strict=True)
-    ]
-    if omitted:
-        blocks.insert(head, [note_omission(omitted, "more line")])
-    return [*chain.from_iterable(blocks), *ending]
-
-
-def _describe_action(row: ScheduleRow) -> str:
-    _, what, when, effect = row.cells
-    action = f"{what} {when}".rstrip()
-    return f"{action}; {effect}" if effect and not row.is_obvious else action
-
-
 def fit_races(report: RaceReport | None, room: int) -> list[str]:
     """Return the interleavings.  Lines without a shared variable are left out first."""
     if report is None:
@@ -156,35 +142,3 @@ def _keep_lines(interleaving: Interleaving, most: int) -> Interleaving:
         else:
             skipped += row.skipped + 1
     return msgspec.structs.replace(interleaving, rows=tuple(kept))
-
-
-def fit_output(record: Record, room: int) -> list[str]:
-    """Return the last distinct lines that the hosts printed or logged.
-
-    Errors are kept first, then warnings, and among equals the lines of the hosts that the evidence names.
-    """
-    every = list(fold_tracebacks(record.logs[-_LOGS:]))
-    evidence = None if record.failure is None else record.failure.evidence
-    named = () if evidence is None else evidence.hosts
-
-    def rank(place: int) -> tuple[bool, bool, bool, int]:
-        log = every[place]
-        return log.level in _ERRORS or is_error_row(log.text), log.level == "warning", log.host in named, place
-
-    latest = {(log.host, log.text): place for place, log in enumerate(every)}
-    ranked = sorted(latest.values(), key=rank, reverse=True)
-    for count in range(min(len(ranked), room - 1), 0, -1):
-        lines = _format_output([every[place] for place in sorted(ranked[:count])], room - 1)
-        if len(lines) < room:
-            return ["Output of the hosts:" if count >= len(record.logs) else "Output of the hosts (-v shows more):", *lines]
-    return [f"Output of the hosts: {format_count(len(record.logs), 'line')} (-v shows more)"] if every else []
-
-
-def _format_output(logs: Sequence[LogLine], room: int) -> list[str]:
-    rows = []
-    for log in logs:
-        level = "" if log.level == "print" else f"{log.level}: "
-        rows.append((seconds(log.time), clean(log.host, 40), clean(level + log.text)))
-    lines = indent_lines(columns(rows))
-    text_column = len(lines[0]) - len(rows[0][-1].rstrip())
-    return [row for line in lines for row in abridge_line(line, min(room, _OUTPUT_ROWS), indent=text_column + 2)]

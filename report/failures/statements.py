@@ -79,7 +79,7 @@ def statement_report_lines(report: StatementReport | None) -> list[str]:
     return [*lines, *report.notes]
 
 
-def statement_report_html(report: StatementReport | None) -> str:
+def statement_report_html(report: StatementReport | None, *, is_open: bool = True) -> str:
     """Return the report as a collapsible table, or "" without a report.  All text is escaped."""
     if report is None:
         return ""
@@ -100,7 +100,7 @@ def statement_report_html(report: StatementReport | None) -> str:
         rows.append(f'<tr class="{style}{colour}"{mark}><td>{time}</td><th>{escape_html(_format_client(report, row))}</th>{cells}</tr>')
     heading = escape_html(_format_heading(report))
     table = f'<div class="rows"><table>{"".join(rows)}</table></div>'
-    return f'<details open class="statements"><summary>{heading}</summary>{table}{notes}</details>'
+    return f'<details{" open" * is_open} class="statements"><summary>{heading}</summary>{table}{notes}</details>'
 
 
 def _format_heading(report: StatementReport) -> str:

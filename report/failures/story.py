@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from pathlib import PurePath
 
@@ -11,12 +11,10 @@ from msgspec import Struct
 
 from ...sim.base.frames import is_installed
 from ..cells import name_cells
-from ..formatting import clean, format_count, reword_loss, seconds, short
-from .fitting import WIDTH, abridge_line, wrap_line
+from ..formatting import clean, format_count, reword_loss, seconds
 from .statements import StatementReport, statement_report_lines
 
 __all__ = [
-    "MAIN_ROWS",
     "CodePlace",
     "ExecutedLine",
     "RaisedError",
@@ -24,17 +22,14 @@ __all__ = [
     "SourceLine",
     "Story",
     "StoryRow",
+    "TimelineRow",
     "TraceRow",
     "fact_lines",
-    "fit_story",
+    "locate_lines",
     "story_heading",
     "story_lines",
 ]
 
-MAIN_ROWS = 6
-"""The rows of a short report."""
-_REACTION = 32
-"""The columns for the reaction of a long row, which are enough for the sender and the type of a message."""
 _FRAMES = 3
 """The most frames that a row shows."""
 _WIDTH = 140
@@ -52,6 +47,15 @@ class SourceLine(Struct, frozen=True):
         path = PurePath(self.file)
         name = "/".join(path.parts[-2:]) if path.name == "__init__.py" else path.name
         return f"{name_cells(name)}:{self.line} {self.function}"
+
+
+def locate_lines(lines: Iterable[SourceLine]) -> str:
+    """Join the frames of a stack, as in `log.py:74 append < 198 on_put`.  A file is named when it changes."""
+    parts, file = [], None
+    for line in lines:
+        parts.append(f"{line.line} {line.function}" if line.file == file else str(line))
+        file = line.file
+    return " < ".join(parts)
 
 
 class RaisedError(Struct, frozen=True):
@@ -129,8 +133,44 @@ class RequestRow(TraceRow):
     """The other hosts that did the same."""
     remark: str = ""
     rank: int = 0
-    """The place of the row by importance, from 0.  A short report has the rows of the lowest ranks."""
+    """The place of the row by importance, from 0."""
     steps: tuple[TraceRow, ...] = ()
+
+
+class TimelineRow(Struct, frozen=True):
+    """A row of the timeline: an action of the schedule, or a **step** that a host took.
+
+    Attributes:
+        index: The trace event at or before the row.
+        kind: `call`, `fault` or `action` for an action.  A step is a `request`, `statement`, `change`, `disk`, `damage`, `decision`,
+            `error`, `log`, `restart`, `role` or `event`.
+        receivers: The hosts to which `host` sent a request or a statement.
+        outcome: The result, the answer or the loss.
+        ended: When a call returned.
+        operation: The id of the call that the row is, or for which it worked.
+        sources: The two or fewer lines that the row names, innermost first.
+        others: The other hosts that did the same at about that time.
+        count: The number of equal steps that it stands for.
+        rank: The order in which steps get room, from 1.  A row of rank 0 is always shown.
+        is_context: Whether a step is shown only if the report is short anyway.
+        mark: `wrong`, `fails` or `stalls` on the row at which the violation shows, or "".
+    """
+
+    time: float
+    index: int
+    host: str
+    kind: str
+    text: str
+    receivers: tuple[str, ...] = ()
+    outcome: str = ""
+    ended: float | None = None
+    operation: int | None = None
+    sources: tuple[SourceLine, ...] = ()
+    others: tuple[str, ...] = ()
+    count: int = 1
+    rank: int = 0
+    is_context: bool = False
+    mark: str = ""
 
 
 class StoryRow(Struct, frozen=True):
@@ -154,13 +194,13 @@ class StoryRow(Struct, frozen=True):
     is_statement: bool = False
     """Whether the row is also in the table of statements."""
     summary: str = ""
-    """The one thing that a short report says about the moment, or "" if that is `text`."""
+    """The main part of the moment, or "" if that is `text`."""
     rank: int = 0
-    """The place of the row by importance, from 0.  A short report has the rows of the lowest ranks."""
+    """The place of the row by importance, from 0."""
     others: tuple[str, ...] = ()
     """The other hosts that did the same, at this time or later."""
     is_whole: bool = False
-    """Whether a short report must wrap the text instead of cutting it, as for a fault, an error or the fate of a connection."""
+    """Whether the text would mislead if it were cut, as for a fault, an error or the fate of a connection."""
 
     def summarize(self) -> str:
         """Return the most important part of `describe`."""
@@ -185,11 +225,7 @@ class StoryRow(Struct, frozen=True):
 
     def locate(self) -> str:
         """Return the source line and its callers, as in `log.py:74 append < 198 on_put`.  A file is named when it changes."""
-        parts, file = [], None
-        for line in self.stack[:_FRAMES]:
-            parts.append(f"{line.line} {line.function}" if line.file == file else str(line))
-            file = line.file
-        return " < ".join(parts)
+        return locate_lines(self.stack[:_FRAMES])
 
 
 class Story(Struct, frozen=True):
@@ -221,17 +257,8 @@ class Story(Struct, frozen=True):
     """Whether the places come before the requests, as for a crash or a stall."""
     wrong_answer: tuple[str, float] | None = None
     """The host that gave the wrong answer, and the time at which it got the request."""
-
-    def count_main_rows(self) -> int:
-        """Return the most rows of a short report.  They take the room that a short "Where to look" leaves."""
-        taken = len(self.requests) // 2 + 2 * sum(place.kind != "request" for place in self.places)
-        return max(2 * MAIN_ROWS - taken, MAIN_ROWS)
-
-    def list_main_rows(self, limit: int | None = None) -> list[tuple[int, StoryRow]]:
-        """Return the `limit` most important rows with their numbers, in time order."""
-        limit = limit or self.count_main_rows()
-        ranked = sorted(enumerate(self.rows, 1), key=lambda entry: entry[1].rank)
-        return sorted(ranked[:limit], key=lambda entry: entry[0])
+    steps: tuple[TimelineRow, ...] = ()
+    """The rows that the timeline may have besides the schedule's actions."""
 
 
 def story_heading(story: Story) -> str:
@@ -274,65 +301,6 @@ def _format_rows(story: Story, tabled: Collection[int] = ()) -> list[str]:
             else:
                 lines.append(f"{' ' * len(start)}  {part}")
     return lines + [clean(note, 600) for note in story.notes]
-
-
-def fit_story(story: Story | None, room: int) -> list[str]:
-    """Return a heading and the main rows in `room` lines.
-
-    An error takes the lines that it needs from the least important rows.  Spare lines go to the most important rows that would be cut.
-    """
-    if story is None or not story.rows:
-        return []
-    for count in range(min(room, story.count_main_rows()), 0, -1):
-        rows = story.list_main_rows(count)
-        lines = _fit_rows(rows, room)
-        if sum(map(len, lines.values())) <= room:
-            break
-    else:
-        rows = story.list_main_rows(1)
-        lines = _fit_rows(rows, room)
-    hint = f"{len(rows)} of {len(story.rows)} rows; -v shows all" if len(rows) < len(story.rows) else "-v shows details"
-    return [f"{story_heading(story)} ({hint}):", *(line for number, _ in rows for line in lines[number])]
-
-
-def _fit_rows(rows: list[tuple[int, StoryRow]], room: int) -> dict[int, list[str]]:
-    """Return the lines of each row, by its number."""
-    times = max(len(seconds(row.time)) for _, row in rows)
-    hosts = max(len(short(row.name_hosts(), 20)) for _, row in rows)
-    spare = room - len(rows)
-    lines = {}
-    for number, row in sorted(rows, key=lambda entry: (not entry[1].is_whole, entry[1].rank)):
-        start = f"{number:>4}  {seconds(row.time):>{times}}  {short(row.name_hosts(), 20):{hosts}}  "
-        lines[number] = _fit_row(start, row, can_wrap=spare > 0)
-        spare -= len(lines[number]) - 1
-    return lines
-
-
-def _fit_row(start: str, row: StoryRow, *, can_wrap: bool) -> list[str]:
-    """Format a row's summary and source line.  Add its reaction and its function where they fit."""
-    text = clean(row.summarize(), 600)
-    place = function = ""
-    if row.stack:
-        frame = row.find_main_frame()
-        place = f" [{short(PurePath(frame.file).name, 32)}:{frame.line}]"
-        function = f" [{clean(str(frame))}]"
-    with_reaction = f"{clean(row.reaction)}: {text}" if row.reaction else text
-    choices = [with_reaction + function, with_reaction + place]
-    if can_wrap and row.reaction:
-        text = f"{short(row.reaction, _REACTION)}: {text}"
-    for line in *choices, text + function, text + place:
-        if len(start + line) <= WIDTH:
-            return [start + line]
-    indent = len(start) + 2
-    if row.kind == "fault":
-        return wrap_line(start + text + place, indent=indent)
-    if row.is_whole:
-        return abridge_line(start + text + place, indent=indent)
-    lines = wrap_line(start + text, 2 if can_wrap else 1, indent=indent)
-    if can_wrap and len(lines) == 1:
-        lines.append(" " * (indent - 1))
-    source = function if len(lines[-1] + function) <= WIDTH else place
-    return [*lines[:-1], short(lines[-1], WIDTH - len(source)) + source]
 
 
 def fact_lines(story: Story | None) -> list[str]:

@@ -100,6 +100,10 @@ class Contract:
         action = Inject(0.0, fault)
         return self.fit(action) == action
 
+    def declares(self, fault: Fault) -> bool:
+        """Return True if the mix has the kind of this fault, or a kind that the fault stands for."""
+        return bool(self._find_allowances(fault))
+
     def declares_delay(self, seconds: float) -> bool:
         """Return True if a `max_delay` of the mix, or a draw function of the user's, allows a `Delay` of this many seconds."""
         delays = [each for each in self._allowances if issubclass(each.kind, Delay)]

@@ -47,7 +47,7 @@ def test_explaining_gets_the_time_that_shrinking_has_left(monkeypatch, spent, is
     text = " ".join(" ".join(report.lines("Schedule")).split())
     assert report.story.rows
     assert (report.ext4 is not None) == is_complete
-    for words in ("Explaining reached the time limit", "`killpoint replay`", "check under ext4."):
+    for words in ("Explaining reached the time limit", "`killpoint replay`", "adds what is left out."):
         assert (words in text) != is_complete
 
 

@@ -101,11 +101,9 @@ def test_a_planted_bug_fails_the_test_with_the_shrunk_schedule_only() -> None:
     assert re.fullmatch(pattern, lines[middle])
     (story,) = [place for place, line in enumerate(lines) if line == "Where to look:"]
     assert f" actions to {len(lines[middle + 1 : story])} (" in lines[middle]
-    assert lines[-6] == f"Replay:   killpoint replay {failed.path}"
-    assert lines[-5] == f"Look:     killpoint replay {failed.path} --html run.html"
-    assert lines[-4] == f"Ask:      killpoint ask {failed.path} trace"
-    assert lines[-3].startswith(f"Ask:      killpoint ask {failed.path} lines replica --host ")
-    assert lines[-2].startswith(f"Ask:      killpoint ask {failed.path} calls --host ")
+    assert lines[-4] == f"Replay:   killpoint replay {failed.path}"
+    assert lines[-3] == f"Look:     killpoint replay {failed.path} --html run.html"
+    assert lines[-2] == f"Ask:      killpoint ask {failed.path} trace"
     assert lines[-1] == "Seed:     --killpoint-seed=1"
     assert failed.__cause__ is None
     assert not hasattr(failed, "__notes__")

@@ -21,7 +21,8 @@ from killpoint.explore.findings import finding
 from killpoint.properties import Linearizable, NoDuplicates, Register
 from killpoint.properties._secrets.masking import mask
 from killpoint.report.failures.fitting import wrap_line
-from killpoint.report.failures.sections import fit_schedule, fit_violation
+from killpoint.report.failures.sections import fit_violation
+from killpoint.report.failures.timeline import build_timeline, fit_timeline
 from killpoint.sim import codec
 from killpoint.sim.schedule import Call, Inject, Schedule
 from killpoint.sim.session import run
@@ -75,11 +76,11 @@ class Box(Scenario):
 LOST_WRITE = Call(0.1, "c1", "write", {"value": 1}), KILL, Call(1.0, "c1", "read", {})
 
 
-def test_the_parts_have_one_order_and_the_questions_go_to_the_host_that_answered():
+def test_the_parts_have_one_order():
     report = explain(Box, *LOST_WRITE)
-    headings = [line.split()[0].rstrip(":,") for line in report.lines("Schedule") if not line.startswith(" ")]
-    assert headings[:4] == ["Linearizable(Register)", "Schedule", "Where", "Story"]
-    assert report.questions[:2] == (("trace",), ("lines", "remember", "--host", "db", "--since", "1.0"))
+    short, full = ([line.split()[0].rstrip(":,") for line in report.lines("Schedule", verbose=v) if line[0] != " "] for v in (False, True))
+    assert short == ["Linearizable(Register)", "The", "Schedule"]
+    assert full[:4] == ["Linearizable(Register)", "Schedule", "Where", "Story"]
 
 
 @pytest.mark.parametrize("library", [asyncio, trio])
@@ -215,7 +216,7 @@ def test_a_race_without_faults_names_the_package_first(counter):
 
     report = explain(Counting, Call(0.1, "c1", "add", {}), Call(0.1, "c2", "add", {}))
     text = "\n".join(report.lines("Schedule"))
-    assert "[increment, ask]" in text  # one frame of the transport
+    assert len(set(re.findall(r"tinycounter.py:\d+ increment", text))) == 2  # the read and the write
     assert "tinywire.py" not in text
     sends = [row for row in report.story.rows if row.stack and row.stack[0].function == "ask"]
     assert {row.find_main_frame().function for row in sends} == {"increment"}
@@ -231,10 +232,10 @@ def test_the_places_stay_if_the_traced_run_differs():
 @pytest.mark.parametrize(("calls", "shown"), [(25, 25), (60, 25)])
 def test_only_a_long_schedule_is_cut_and_only_in_its_middle(calls, shown):
     actions = tuple(Call(0.1 * number, "c1", "write", {"value": number}) for number in range(1, calls + 1))
-    lines = fit_schedule(run(Schedule("test", 1, actions), Box))
-    values = [int(match[1]) for line in lines if (match := re.search(r"write (\d+)", line))]
+    lines = fit_timeline(build_timeline(run(Schedule("test", 1, actions), Box), None), 0)
+    values = [int(match[1]) for line in lines if (match := re.search(r"write\((\d+)", line))]
     assert (len(values), values[0], values[-1]) == (shown, 1, calls)
-    assert ["more lines" in line for line in lines] == [calls > shown and place == 12 for place in range(len(lines))]
+    assert ["more actions" in line for line in lines] == [calls > shown and place == 12 for place in range(len(lines))]
 
 
 def test_an_exception_of_several_hosts_is_not_counted_for_one():
@@ -253,7 +254,7 @@ def test_an_exception_of_several_hosts_is_not_counted_for_one():
         async def read(self, client):
             return await client.request("other", None, timeout=1)
 
-    assert "db, other, 2 times in all" in "\n".join(explain(Cold, LOST_WRITE[0], LOST_WRITE[2]).lines("Schedule"))
+    assert "db, other, 2 times in all" in "\n".join(explain(Cold, LOST_WRITE[0], LOST_WRITE[2]).lines("Schedule", verbose=True))
 
 
 def test_a_stall_does_not_show_a_task_that_polls():
@@ -281,9 +282,11 @@ def test_a_short_report_has_no_addresses():
 def test_a_notebook_leads_with_the_same_parts_and_names_the_file(tmp_path):
     codec.write(tmp_path / "lost.json", Schedule("test", 1, LOST_WRITE))
     loaded = killpoint.load(tmp_path / "lost.json", Box)
-    for page in (loaded.explain()._repr_html_(), str(loaded.explain()), loaded.timeline().html()):
-        assert page.index("Schedule") < page.index("Where to look") < page.index("Story, from")
-    assert f"{tmp_path}/lost.json lines remember" in loaded.timeline().html()
+    for page in (loaded.explain()._repr_html_(), loaded.timeline().html()):
+        assert page.index("<summary>Timeline") < page.index("Story, from")
+    text = str(loaded.explain())
+    assert text.index("Schedule") < text.index("Where to look") < text.index("Story, from")
+    assert f"{tmp_path}/lost.json trace" in loaded.timeline().html()
 
 
 @pytest.mark.parametrize(("run_seconds", "needs_trials", "end"), [(1.25, False, 35.0), (0.125, False, 50.0), (0.125, True, 42.5)])

@@ -23,7 +23,6 @@ from killpoint.explore.explain.wrong_answer import find_wrong_answer
 from killpoint.properties import KeyValue, Linearizable, Register, RevocationEnforced
 from killpoint.report.failures.places import place_lines
 from killpoint.report.failures.requests import shorten_apart
-from killpoint.report.failures.story_html import story_html
 from killpoint.sim import codec
 from killpoint.sim.schedule import Call, Inject, Schedule
 from killpoint.sim.session import run
@@ -333,7 +332,7 @@ def test_a_background_change_that_a_request_reads_gets_a_row():
     assert f"Left out: {story.other_requests} other requests." in "\n".join(place_lines(story))
 
 
-def test_a_forgery_shows_the_revocation_on_the_accepting_host_and_asks_there():
+def test_a_forgery_shows_the_revocation_on_the_accepting_host():
     async def gate(host):
         revoked = set()
         while True:
@@ -361,7 +360,6 @@ def test_a_forgery_shows_the_revocation_on_the_accepting_host_and_asks_there():
     assert ("g1", "('revoke', 'k1')", "-> True") in rows
     assert rows[-1] == ("g1", "('check', 'k1')", "-> True")
     assert find_wrong_answer(report.record).host == "g1"
-    assert report.questions[-1][:3] == ("calls", "--host", "g1")
 
 
 async def journal(host):
@@ -387,7 +385,7 @@ def test_the_question_has_functions_changes_and_disk_operations_without_secrets(
     assert [row["kind"] for row in table if row["kind"] in ("call", "request")] == ["call", "request"] * 2
     for part in ("counts['requests'] 1 -> 2", "disk append log, 3 bytes", "markup='<i>'", "answers c2 None"):
         assert part in str(table)
-    page = story_html(played.explain().story)
+    page = played.explain()._repr_html_()
     assert "markup=&#x27;&lt;i&gt;&#x27;" in page
     assert "Xk29fjq81Lm" not in str(table) + page + repr(played.explain().story.requests)
     assert [place.function for place in played.explain().places] == ["log_in", "journal"]
@@ -489,9 +487,9 @@ def test_joined_rows_do_not_spread_the_requests_of_one_host_over_all():
                 await host.request(name, message.body, timeout=1)
             message.reply(None)
 
-    story = explain(type("Repeating", (Box,), {"hosts": {**Replicated.hosts, "db": repeating}})).story
-    assert "r1, r2  7001 -> 'stored 7001' (4 in all)" in "\n".join(place_lines(story))
-    assert "on r1: replica, forget" in story_html(story)
+    explained = play(type("Repeating", (Box,), {"hosts": {**Replicated.hosts, "db": repeating}})).explain()
+    assert "r1, r2  7001 -> 'stored 7001' (4 in all)" in "\n".join(place_lines(explained.story))
+    assert "on r1: replica, forget" in explained._repr_html_()
 
 
 def test_a_refused_reply_is_not_the_answer():
@@ -506,14 +504,9 @@ def test_a_refused_reply_is_not_the_answer():
     assert [row["step"].strip() for row in rows if row["kind"] in ("request", "answer")] == ["from c2: 'get'", "answers c2 None"]
 
 
-def test_the_questions_of_an_untraced_run_begin_at_the_wrong_answer():
+def test_the_story_of_an_untraced_run_has_the_wrong_answer():
     report = explain_failure(run(Schedule("test", 1, WRITE_AND_READ), Journal), Journal)
-    assert report.questions[-1] == ("calls", "--host", "db", "--since", "0.501")
-
-
-def test_a_question_names_the_twin():
-    report = explain(with_host(journal, tolerates=1), Inject(0.05, faults.Twin("db", peers=("c1",))), *WRITE_AND_READ)
-    assert [question[2] for question in report.questions if question[0] == "calls"] == ["db", "db-twin"]
+    assert report.story.wrong_answer == ("db", pytest.approx(0.501))
 
 
 def test_a_question_lets_a_host_import_a_submodule_called_stdout(tmp_path, monkeypatch):

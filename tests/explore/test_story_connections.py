@@ -106,8 +106,8 @@ def short_reports(monkeypatch):
     monkeypatch.delenv("KILLPOINT_VERBOSE", raising=False)
 
 
-def report(scenario, *injected, verbose=False):
-    """Return the rows of the report for two calls with faults between them, as one line."""
+def report(scenario, *injected, verbose=True):
+    """Return the rows of the story, or of the short report, for two calls with faults between them, as one line."""
     actions = Call(0.1, "c1", "add", {"item": 41}), *(Inject(0.5, fault) for fault in injected), Call(1.0, "c1", "add", {"item": 42})
     record = run(Schedule("connections", seed=0, actions=actions, budget="unlimited"), scenario)
     assert record.failure
@@ -115,12 +115,13 @@ def report(scenario, *injected, verbose=False):
     assert not explained.warnings
     assert explained.record.digest == record.digest
     lines = explained.lines("Schedule", verbose=verbose)
-    return " ".join(" ".join(lines).partition("Story, from")[2].split())
+    return " ".join(" ".join(lines).partition("Story, from" if verbose else "Schedule:")[2].split())
 
 
 @pytest.mark.medium
 def test_a_write_after_the_peer_has_closed_is_shown_as_discarded():
     text = report(Forgets, Kill(target="store", duration=0.2))
+    assert "the data is discarded with a reset" in report(Forgets, Kill(target="store", duration=0.2), verbose=False)
     assert "store closes connection 1 from c1" in text
     assert "writes 42 to connection 1 to store:7000, which store closed at 0.500 s; the data is discarded with a reset" in text
     assert "writes 41" not in text

@@ -11,7 +11,8 @@ from killpoint import Boundary, Call, Inject, Scenario, Schedule, Unknown, fault
 from killpoint.explore.explain.changes import record_changes
 from killpoint.explore.explain.story import build_story
 from killpoint.properties import Durable, Progress
-from killpoint.report.failures.story import Story, StoryRow, fit_story
+from killpoint.report.failures.story import TimelineRow
+from killpoint.report.failures.timeline import FailureTimeline, build_timeline, fit_timeline
 from killpoint.sim.session import run
 
 stored = ()
@@ -248,9 +249,9 @@ async def expire_file(host):
 
 
 @pytest.mark.parametrize("program", [expire_variable, expire_file])
-def test_the_last_write_that_touched_a_lost_item_is_a_main_row(program):
-    rows = build_story(*fail(program, "job-1")).list_main_rows(3)
-    assert any("# loses" in read_line(row) for _, row in rows)
+def test_the_last_write_that_touched_a_lost_item_is_the_first_step(program):
+    sources = [step.sources[0] for step in build_story(*fail(program, "job-1")).steps if step.rank == 1]
+    assert ["# loses" in linecache.getline(source.file, source.line) for source in sources] == [True]
 
 
 @pytest.mark.medium
@@ -269,7 +270,7 @@ def test_a_routine_start_has_one_row():
 
 def test_a_fault_is_never_cut():
     text = "partition " + ", ".join(f"replica-{number}" for number in range(40))
-    lines = fit_story(Story((StoryRow(0.1, 1, "", "fault", text=text, is_whole=True),)), 3)
+    lines = fit_timeline(FailureTimeline((TimelineRow(0.1, 1, "", "fault", text),)), 3)
     assert text in " ".join(" ".join(lines).split())
 
 
@@ -323,9 +324,9 @@ def test_a_forgotten_hint_that_only_avoids_another_bug_is_not_a_fact(asks_client
 @pytest.mark.parametrize("room", [4, 12])
 def test_an_error_takes_the_lines_that_it_needs_from_other_rows(room):
     error = "the health check failed ten times, because " + "the pool is empty and " * 4 + "nothing refills it"
-    rows = [StoryRow(0.1, place, "n1", "change", text=f"count -> {place}", rank=place + 1) for place in range(11)]
-    rows.append(StoryRow(0.2, 11, "c1", "call", text=f"check() has an unknown outcome ({error})", is_whole=True))
-    _heading, *lines = fit_story(Story(tuple(rows)), room)
+    rows = [TimelineRow(0.1, place, "n1", "change", f"count -> {place}", rank=place + 1) for place in range(11)]
+    rows.append(TimelineRow(0.2, 11, "c1", "call", "check()", outcome=f"has an unknown outcome: {error}"))
+    lines = fit_timeline(FailureTimeline(tuple(rows)), room)
     assert len(lines) == room
     assert error in " ".join(" ".join(lines).split())
 
@@ -341,7 +342,8 @@ def test_the_error_of_a_call_is_whole_in_its_row():
         async def check(self, _client):
             raise Unknown(error)
 
-    lines = fit_story(build_story(run(Schedule("sick", 0, ()), Sick), Sick), 12)
+    record = run(Schedule("sick", 0, ()), Sick)
+    lines = fit_timeline(build_timeline(record, build_story(record, Sick)), 12)
     assert error in " ".join(" ".join(lines).split())
 
 

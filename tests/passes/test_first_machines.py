@@ -4,14 +4,11 @@ import json
 import threading
 from dataclasses import dataclass
 from enum import Enum
-from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
 
 from killpoint import Cluster, Recorder, Scenario, faults, operation
 from killpoint.cli import main
-from killpoint.explore.explain.failure import ask_lines
 from killpoint.properties.readers import read_history, write_history
 from killpoint.properties.values import Decoder, RestoreError
 from killpoint.report.campaigns.decision import decide
@@ -216,8 +213,3 @@ pkgutil.resolve_name = lambda name: resolve(name + "_gone" if name.startswith("h
 def test_a_signalling_nan_in_a_file_is_bad_input():
     with pytest.raises(RestoreError, match="signalling NaN"):
         Decoder().decode({"$decimal": "sNaN"})
-
-
-def test_a_question_with_a_control_character_is_not_printed():
-    report = SimpleNamespace(questions=(("calls", "--host", "db\x1b[2J"),))
-    assert ask_lines(Path("run.json"), report) == ["Ask:      killpoint ask run.json errors"]

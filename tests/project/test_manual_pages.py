@@ -68,9 +68,7 @@ def test_the_first_tutorial_fails_twice_and_then_passes_as_it_shows(paste, shell
         assert re.sub(r"-\w+\.json", "", row) in re.sub(r"-\w+\.json", "", output)
     paste(page, stale, silent)
     check_search(shell, second, "RevocationEnforced")
-    cell = (
-        blocks(page, "python")[-1] + "assert run.graph and run.timeline()._repr_html_() and 'Where to look' in run.explain()._repr_html_()"
-    )
+    cell = blocks(page, "python")[-1] + "assert run.graph and run.timeline()._repr_html_() and 'Timeline' in run.explain()._repr_html_()"
     subprocess.run([sys.executable, "-c", cell], cwd=tmp_path, check=True)
     service.write_text(service.read_text().replace(unsynced, synced))
     shutil.rmtree(tmp_path / ".killpoint")
@@ -121,7 +119,7 @@ def test_the_small_quorum_fails_with_a_fork_and_passes_with_the_fix(paste, shell
     command = blocks(page, "console")[0].removeprefix("$ ").strip() + " --jobs 1"
     found = shell(command).stdout
     assert "Agreement(certified) fails" in found
-    assert "which crash tolerance does not cover" in found
+    assert "The failure needs" in found
     paste(page, *blocks(page, "py")[:2])
     fixed = shell(command)
     assert fixed.returncode == 0, fixed.stdout

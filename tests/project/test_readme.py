@@ -85,10 +85,10 @@ def reason(output: str) -> list[str]:
 
 
 def actions(output: str) -> list[str]:
-    """Return the lines of the schedule."""
+    """Return the actions of the timeline."""
     schedule = re.split(r"\n(?:Shrunk|Replayed:) ", output)[1]
-    schedule = re.split(r"\n(?:Where to look|Story)", schedule)[0]
-    return re.findall(r"^ +\d+\.\d+ s  .*$", schedule, re.MULTILINE)
+    rows = re.findall(r"^ +\d+\.\d+ s  .*$", schedule, re.MULTILINE)
+    return [row for row in rows if not re.match(r" +\S+ s    \S", row)]  # a step is indented by two columns
 
 
 @pytest.mark.smoke

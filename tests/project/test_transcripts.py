@@ -91,7 +91,7 @@ def page(tmp_path):
 @pytest.mark.slow
 def test_an_outdated_page_fails_the_check_and_is_rewritten(page, tmp_path):
     current = page.read_text()
-    outdated = current.replace("0.300 s  c1 read n3", "0.900 s  c1 read n3")
+    outdated = current.replace("0.300 s  c1  read", "0.900 s  c1  read")
     assert outdated != current
     page.write_text(outdated)
     assert transcripts.main(["--check", str(page)], tmp_path) == 1

@@ -16,7 +16,8 @@ from msgspec.structs import replace
 from killpoint import Failed, Scenario, faults, operation
 from killpoint.explore.explain.failure import explain_failure
 from killpoint.report.failures.fitting import fit_stacks
-from killpoint.report.failures.sections import fit_schedule
+from killpoint.report.failures.places import fit_places
+from killpoint.report.failures.timeline import build_timeline, fit_timeline
 from killpoint.run.views import Timeline
 from killpoint.sim.base.error_replies import ErrorReply
 from killpoint.sim.base.frames import list_stack
@@ -102,7 +103,7 @@ def test_a_fault_is_shown_whole():
     record = run(Schedule(scenario="test", seed=1, actions=ACTIONS), Shop)
     detail = " ".join(f"word{number}" for number in range(40))
     record = replace(record, strikes=(replace(record.strikes[0], detail=detail),))
-    assert detail in " ".join(" ".join(fit_schedule(record)).split())
+    assert detail in " ".join(" ".join(fit_timeline(build_timeline(record, None), 0)).split())
 
 
 def test_a_stack_keeps_the_callers_inside_a_library():
@@ -126,7 +127,7 @@ def test_a_server_that_is_stuck_in_serve_forever_shows_its_read():
 
 
 @pytest.mark.medium
-def test_a_stuck_client_is_shown_and_asked_about_also_on_the_page():
+def test_a_stuck_client_is_shown_also_on_the_page():
     async def count(host):
         while True:
             (await host.receive()).reply(host.incarnation)
@@ -148,17 +149,11 @@ def test_a_stuck_client_is_shown_and_asked_about_also_on_the_page():
 
     found = explain(Leaking)
     assert "await slots.acquire()" in "".join(found.record.failure.evidence.lines)
-    assert " ".join(found.questions[0]).endswith(".order --host c1 --since 0.3")  # it lacks the release
+    assert ".order" in "".join(fit_places(found.story, 13))  # it lacks the release
     assert any(place.function.endswith(".borrow") for place in found.story.places)
     page = Timeline(found.record, explain=lambda: found, file=Path("<i>.json")).html()
-    assert "order --host c1" in page
+    assert "borrow  test_next_steps.py" in page
     assert "&lt;i&gt;.json" in page
-
-
-@pytest.mark.medium
-def test_without_a_stack_the_question_begins_at_the_first_fault():
-    found = explain(Shop, (*ACTIONS, Inject(0.9, faults.Kill("web", duration=0.1))))
-    assert found.questions[-1] == ("calls", "--host", "web", "--since", "0.3")
 
 
 class Pool:
@@ -174,7 +169,7 @@ class Pool:
 
 
 @pytest.mark.medium
-def test_a_leak_is_asked_about_where_the_first_fault_caused_it():
+def test_a_leak_is_shown_where_the_first_fault_caused_it():
     async def reply(host):
         while True:
             (await host.receive()).reply(None)
@@ -191,7 +186,7 @@ def test_a_leak_is_asked_about_where_the_first_fault_caused_it():
             await pool.use(client)
 
     found = explain(Leaking, (*ACTIONS[:2], Call(0.31, "c1", "order", {})))
-    assert found.questions[0] == ("lines", "Pool.use", "--host", "c1", "--since", "0.3")
+    assert "    Pool.use  " in "".join(fit_places(found.story, 13))
     assert "Pool.borrow" in [place.function for place in found.story.places]
     assert {type(line) for line in found.record.failure.evidence.lines} == {str}
 
@@ -216,7 +211,7 @@ class ScopedPool:
 
 @pytest.mark.medium
 @pytest.mark.parametrize(("has_task", "cancels"), [(False, False), (True, False), (False, True)])
-def test_a_leak_in_an_async_context_manager_is_shown_and_asked_about(has_task, cancels):
+def test_a_leak_in_an_async_context_manager_is_shown(has_task, cancels):
     async def reply(host):
         while True:
             (await host.receive()).reply(None)
@@ -234,7 +229,7 @@ def test_a_leak_in_an_async_context_manager_is_shown_and_asked_about(has_task, c
     late = [Inject(0.0, faults.Cancellation(awaits=50))] * cancels
     found = explain(Leaking, (*late, *ACTIONS[:2], Call(0.31, "c1", "order", {})))
     assert {"ScopedPool.take", "ScopedPool.lend"} <= {frame.function for frame in found.record.failure.evidence.frames}
-    assert found.questions[0][:2] == ("lines", "ScopedPool.lend")
+    assert "    ScopedPool.lend  " in "".join(fit_places(found.story, 13))
     assert "ScopedPool.take" in [place.function for place in found.story.places]
 
 

@@ -90,7 +90,7 @@ def test_the_report_json_the_page_and_the_notebook_have_the_same_story(failed):
     assert report.to_dict()["story"] == explained.story
     assert story_html(explained.story) in failed.timeline().html()
     assert story_html(explained.story) in explained._repr_html_()
-    assert 0 < failed.timeline(0.3).html().count(' data-row="') < len(explained.story.rows)
+    assert 0 < failed.timeline(0.3).html().count(' data-row="') < failed.timeline().html().count(' data-row="')
 
 
 @pytest.mark.medium
@@ -154,7 +154,9 @@ def test_the_texts_of_a_row_stay_text():
 def test_a_click_or_a_key_goes_to_the_moment_of_a_row(failed, tmp_path):
     number = find_row(failed, "n1", "value")
     script = f"""
-        document.querySelectorAll("[data-row] > summary")[{number - 1}].click();
+        const story = document.querySelector(".story-rows:not(.timeline)");
+        story.open = true;
+        story.querySelectorAll("[data-row] > summary")[{number - 1}].click();
         const clicked = text(".panel .when");
         press("R");
         return {{ clicked, row: text("[aria-current] span"), stepped: text(".panel .when") }};

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from killpoint import Cluster, Host, Scenario
 from killpoint.properties import Converges
 from killpoint.report.diagrams.spacetime import spacetime_html
-from killpoint.report.failures.story import SourceLine, Story, StoryRow
+from killpoint.report.failures.story import SourceLine, Story, StoryRow, TimelineRow
 from killpoint.report.failures.story_html import story_html
 
 
@@ -32,12 +32,13 @@ class Views(Scenario):
 
 @pytest.fixture(scope="module")
 def page() -> str:
-    """Return a page whose story has a row for each host.  The main rows are 1, 3, 5 and so on."""
+    """Return a page whose timeline has a step for each host.  The steps 1, 3, 5 and so on are visible at first."""
     record = Cluster(Views, check=False).finish().record
     stack = (SourceLine(__file__, node.__code__.co_firstlineno + 2, "node"),)
     events = [event for event in record.trace if event.kind == "observe"]
-    rows = [StoryRow(event.time, event.index, event.host, "role", "on a timer", "reports", stack, (event.index,)) for event in events]
-    return spacetime_html(record, story=Story(tuple(replace(row, rank=place % 2) for place, row in enumerate(rows))))
+    rows = [TimelineRow(event.time, event.index, event.host, "role", "reports", sources=stack) for event in events]
+    steps = [replace(row, rank=100 if place % 2 else 1) for place, row in enumerate(rows)]
+    return spacetime_html(record, story=Story(steps=tuple(steps)))
 
 
 def quote(folder, source: str, *lines: int) -> str:
@@ -89,17 +90,17 @@ def test_a_row_unfolds_and_shows_its_moment_and_the_keys_skip_hidden_rows(page, 
         const open = rows.filter((row) => row.open).map((row) => rows.indexOf(row) + 1);
         document.querySelector(".story-rows label").click();
         press("R");
+        const previous = () => rows.indexOf(document.querySelector("[aria-current]")) + 1;
         const visible = area.top < moment.top && moment.top < area.bottom;
-        return { counts: [main, count()], unfolded, folded, visible, open, previous: text("[aria-current] span") };
+        return { counts: [main, count()], unfolded, folded, visible, open, previous: previous() };
     """
     found = asked(page, script, tmp_path)
-    assert found["counts"] == [12, 25]
-    for detail in "on a timer", "host.observe(view=host.name)":
-        assert detail in found["unfolded"]
-        assert detail not in found["folded"]
+    assert found["counts"] == [13, 25]
+    assert "host.observe(view=host.name)" in found["unfolded"]
+    assert "host.observe(view=host.name)" not in found["folded"]
     assert found["visible"]
     assert found["open"] == [3]
-    assert found["previous"] == "2"
+    assert found["previous"] == 2
 
 
 @pytest.mark.slow

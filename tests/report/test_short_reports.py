@@ -16,7 +16,8 @@ from killpoint.properties import Converges, Linearizable, Refusal, Register, Spe
 from killpoint.properties.consistency import SessionGuarantee
 from killpoint.report.failures.fitting import WIDTH, fit_lines, wrap_line
 from killpoint.report.failures.sections import fit_violation
-from killpoint.report.failures.story import SourceLine, Story, StoryRow, fit_story
+from killpoint.report.failures.story import SourceLine, TimelineRow
+from killpoint.report.failures.timeline import FailureTimeline, fit_timeline
 from killpoint.report.formatting import clean, clean_rows
 from killpoint.sim import codec
 from killpoint.sim.faults import Kill
@@ -65,10 +66,6 @@ def explain_programs(programs, *checks):
     return explain_failure(run(Schedule("programs", 0), Programs), Programs)
 
 
-def list_rows(text):
-    return re.findall(r"^ {1,3}(\d+) +([\d.]+) s  (\w+)", text, re.MULTILINE)
-
-
 @pytest.mark.medium
 def test_a_replay_is_short_and_v_has_the_rest(tmp_path, capsys):
     path = tmp_path / "failure.json"
@@ -77,13 +74,14 @@ def test_a_replay_is_short_and_v_has_the_rest(tmp_path, capsys):
     short = capsys.readouterr().out
     assert main(["replay", str(path), "-v"]) == 1
     full = capsys.readouterr().out
-    # This schedule is not shrunk, and keeps 25 actions.  Its many requests fill all of their lines, which adds 12.
-    assert len(short.splitlines()) <= 40 + 25 + 12 < len(full.splitlines())
+    # This schedule is not shrunk, and keeps 25 actions besides the calls of the evidence.
+    assert len(short.splitlines()) <= 25 + 25 < len(full.splitlines())
     assert max(len(line) for line in short.splitlines() if not line.startswith("Ask:")) <= WIDTH
-    assert set(list_rows(short)) < set(list_rows(full))
-    assert re.search(r"value None -> 1014 \[test_short_reports.py:\d+", short)
-    assert "kill db, restarts at 14.600 s" in short
-    assert "more lines (-v shows all)" in short
+    assert "Story, from" in full
+    assert "Story, from" not in short
+    assert "value None -> 1014  [forget]" in short
+    assert "14.600 s    db  restarts" in short
+    assert "more actions (-v shows all)" in short
 
 
 @pytest.mark.parametrize("room", [3, 4, 5, 6])
@@ -156,7 +154,7 @@ def test_a_key_that_is_deleted_and_set_again_is_an_overwrite():
         await trio.sleep(0.1)
         raise ValueError
 
-    text = "\n".join(explain_programs({"a": store}).lines("Schedule"))
+    text = "\n".join(row.summarize() for row in explain_programs({"a": store}).story.rows)
     assert "data['key'] = 'old'" in text
     assert "loses" not in text
 
@@ -177,12 +175,11 @@ def test_an_exception_has_its_own_frame_instead_of_a_traceback():
     assert "decoder.py" not in text
 
 
-@pytest.mark.parametrize("room", [1, 2])
 @pytest.mark.parametrize("text", ["x" * 300, "word " * 60, "word " * 15, "\x1b[2J\n" * 40])
-def test_a_long_row_keeps_its_source_line(text, room):
-    row = StoryRow(1.0, 1, "n1", "change", text=text, stack=(SourceLine("/src/log.py", 7, "append"),))
-    _, *lines = fit_story(Story((row,)), room)
-    assert len(lines) <= room
+def test_a_long_row_keeps_its_source_line(text):
+    row = TimelineRow(1.0, 1, "n1", "change", text, sources=(SourceLine("/src/log.py", 7, "append"),))
+    lines = fit_timeline(FailureTimeline((row,)), 3)
+    assert len(lines) <= 3
     assert all(len(line) <= WIDTH and line.isprintable() for line in lines)
     assert "[log.py:7" in lines[-1]
 

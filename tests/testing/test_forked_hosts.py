@@ -57,7 +57,7 @@ def test_a_saved_failure_replays_and_shows_the_twin_as_its_own_host():
     cluster = Cluster(Tickets)
     cluster.inject(faults.Twin("desk", peers=("c2",)))
     cluster.call("take", client="c1")
-    with pytest.raises(PropertyFailedError, match=r"given a duplicate of desk \(desk-twin\), which crash tolerance does not cover"):
+    with pytest.raises(PropertyFailedError, match="needs a duplicate of desk: the run passes without it"):
         cluster.call("take", client="c2")
     cluster.close()
     run = killpoint.load(cluster.save("twin.json"), Tickets)

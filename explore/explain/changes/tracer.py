@@ -165,6 +165,7 @@ class Tracer(Observer):
         self.is_over = False
         self.cut: tuple[float, str] | None = None
         """The time and the reason, if tracing ended early."""
+        self.longest_slice = _LONGEST_SLICE
         self._slice = self._steps = 0
         self._packages = packages
         self._probes = probes
@@ -262,8 +263,8 @@ class Tracer(Observer):
         if self._slice != self.world.slices:
             self._slice, self._steps = self.world.slices, 0
         self._steps += 1
-        if self._steps > _LONGEST_SLICE:
-            self.is_over, self.cut = True, (self.world.now, f"{self.world.running.name} took {_LONGEST_SLICE:,} steps without waiting")
+        if self._steps > self.longest_slice:
+            self.is_over, self.cut = True, (self.world.now, f"{self.world.running.name} took {self.longest_slice:,} steps without waiting")
         return self.is_over
 
     def _leave_if_over(self) -> None:

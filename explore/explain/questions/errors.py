@@ -26,7 +26,7 @@ from ..recording import get_type_name
 from .question import Answer, ErrorRow, Handler, Question
 from .traced import Inquiry
 
-__all__ = ["CUT_SHORT", "ErrorInquiry", "answer_errors", "list_first_errors"]
+__all__ = ["CUT_SHORT", "ErrorInquiry", "Flight", "answer_errors", "list_first_errors", "list_new_errors"]
 
 _SIGNALS = ("BlockingIOError", "SSLWantReadError", "SSLWantWriteError", "WouldBlock", "Empty")
 """The exceptions that are ordinary results of non-blocking calls."""
@@ -45,7 +45,7 @@ _get_context = vars(BaseException)["__context__"].__get__
 
 
 @dataclass(eq=False)
-class _Flight:
+class Flight:
     """The path of one exception so far."""
 
     row: ErrorRow
@@ -66,6 +66,7 @@ class _Flight:
 
     @property
     def is_caught(self) -> bool:
+        """Whether an `except` clause has ended it."""
         return self.end.action == _CAUGHT
 
     def is_expected(self) -> bool:
@@ -86,6 +87,7 @@ class _Flight:
         return self.is_caught and all(is_installed(source.file) for source in self.stack)
 
     def is_ordinary(self) -> bool:
+        """Return True for control flow, such as a failed look-up or a poll."""
         is_look_up = issubclass(self.kind, LookupError | AttributeError | ImportError) and len(self.stack) <= 2
         if self.row.kind == "GeneratorExit":
             return True
@@ -112,7 +114,7 @@ class _Flight:
 class _Visit:
     """An exception in one call.  It came at the line `arrival`.  `body` has the lines of the last `except` that it reached there."""
 
-    flight: _Flight
+    flight: Flight
     line: int
     offset: int
     arrival: int
@@ -122,22 +124,15 @@ class _Visit:
 
 
 class ErrorInquiry(Inquiry):
-    """Follows the exceptions of the first `most_calls` calls."""
+    """Follows each exception from its origin to its end."""
 
-    def __init__(self, question: Question, most_calls: int | None = None) -> None:
+    def __init__(self, question: Question) -> None:
         super().__init__(question)
-        self._most_calls = most_calls
-        self.is_cut = False
         self._order = count()
-        self._flights: dict[int, _Flight] = {}
-        self._kinds: dict[object, _Flight] = {}
+        self._flights: dict[int, Flight] = {}
+        self._kinds: dict[object, Flight] = {}
         self._first_seen: dict[object, int] = {}
-        self._caught: tuple[Call, float, _Flight] | None = None
-
-    def enter(self, _frame: FrameType, call: Call) -> None:
-        """End the tracing at the limit."""
-        if call.number == self._most_calls:
-            self.tracer.is_over = self.is_cut = True
+        self._caught: tuple[Call, float, Flight] | None = None
 
     def fail(self, frame: FrameType, call: Call, error: BaseException, link: TracebackType | None) -> None:
         """Record an exception of an in-process host."""
@@ -165,14 +160,14 @@ class ErrorInquiry(Inquiry):
             flight.visits += 1
         call.state, call.wants_lines = [*others, _Visit(flight, source.line, frame.f_lasti, source.line)], True
 
-    def _add(self, call: Call, address: int, kind: type, message: str, source: SourceLine) -> _Flight:
+    def _add(self, call: Call, address: int, kind: type, message: str, source: SourceLine) -> Flight:
         if address in self._flights:
             self._group(address)
         elif len(self._flights) >= _REMEMBERED:
             self._group(next((each for each in self._flights if not self._flights[each].visits), next(iter(self._flights))))
         world = self.tracer.world
         row = ErrorRow(world.now, call.host, get_type_name(kind), message, source, call.number)
-        self._flights[address] = _Flight(row, kind, address, next(self._order), world.event_log.index)
+        self._flights[address] = Flight(row, kind, address, next(self._order), world.event_log.index)
         return self._flights[address]
 
     def step(self, frame: FrameType, call: Call) -> None:
@@ -262,7 +257,7 @@ class ErrorInquiry(Inquiry):
             first = self._kinds[key] = min(flight, other, key=lambda each: each.order)
             first.row.count, first.ends_loop = other.row.count + 1, flight.ends_loop or other.ends_loop
 
-    def list_kinds(self, record: Record) -> list[_Flight]:
+    def list_kinds(self, record: Record) -> list[Flight]:
         """Return the first exception of each kind.  Without the start of a period, return only those that are new after the first fault."""
         for address in list(self._flights):
             self._group(address)
@@ -290,8 +285,8 @@ def answer_errors(question: Question, schedule: Schedule, scenario: type[Scenari
     return errors.answer([flight.row for flight in flights], record)
 
 
-def list_first_errors(errors: ErrorInquiry, record: Record) -> tuple[RaisedError, ...]:
-    """Return the first new exceptions of a traced run for its report.  Those that ended a loop are kept first."""
+def list_new_errors(errors: ErrorInquiry, record: Record) -> list[Flight]:
+    """Return the first exception of each kind that is new after the first fault, unless a call's outcome or a crash shows it."""
     crashes = {(event.host, event.time): event.detail.get("error") for event in record.trace or () if event.kind == "crash"}
     flights = []
     for flight in errors.list_kinds(record):
@@ -303,12 +298,18 @@ def list_first_errors(errors: ErrorInquiry, record: Record) -> tuple[RaisedError
         is_fatal = fatal == flight.row.kind or (fatal is not None and not flight.is_caught)
         if flight.ends_loop or not (is_fatal or flight.is_replaced or flight.is_expected()):
             flights.append(flight)
+    return flights
+
+
+def list_first_errors(errors: ErrorInquiry, record: Record) -> tuple[RaisedError, ...]:
+    """Return the first new exceptions of a traced run for its long report.  Those that ended a loop are kept first."""
+    flights = list_new_errors(errors, record)
     firsts = {flight.row.host: flight for flight in reversed(flights)}  # one noisy host must not hide the others
     chosen = sorted(flights, key=lambda each: (not each.ends_loop, each is not firsts[each.row.host]))[:_REPORTED]
     return tuple(_summarize(flight) for flight in flights if flight in chosen)
 
 
-def _summarize(flight: _Flight) -> RaisedError:
+def _summarize(flight: Flight) -> RaisedError:
     row, ending = flight.row, f"{flight.end.action} {flight.end.source}"
     others = tuple(host for host in flight.hosts if host != row.host)
     return RaisedError(row.time, row.host, row.kind, row.message, tuple(flight.stack), flight.ends_loop, row.count, ending, others)

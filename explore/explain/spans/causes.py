@@ -139,7 +139,6 @@ class Causes:
         elif event.kind == "invoke":
             self._open_calls[host] = self._calls[event.index] = self._add_cause(Span("call", host, event.time, event.index, event=event))
         elif event.kind == "complete" and event.cause in self._calls:
-            self._calls[event.cause].ending = event
             if self._open_calls.get(host) is self._calls[event.cause]:
                 del self._open_calls[host]
         elif event.kind == "send" and self._sending:
@@ -338,10 +337,20 @@ class Causes:
         if cause is not None:
             self._work_for(cause)
 
-    def _on_put(self, frame: FrameType) -> None:
-        if self._tracer.is_live():
-            [item] = self._read(frame, "item" if "item" in frame.f_code.co_varnames else "value")
-            self._items[self._identify_queue(frame), id(item)].append(self.find_current())
+    def _on_put(self, frame: FrameType) -> Any:
+        """Note the producer of an item at once, because a consumer may take the item before a blocking `put` returns."""
+        if not self._tracer.is_live():
+            return None
+        [item] = self._read(frame, "item" if "item" in frame.f_code.co_varnames else "value")
+        key, producer = (self._identify_queue(frame), id(item)), self.find_current()
+        self._items[key].append(producer)
+        return partial(self._see_put, key, producer)
+
+    def _see_put(self, key: tuple[int, int], producer: Span, frame: FrameType, event: str, _result: object) -> Any:
+        """Forget the producer if the queue refuses its item."""
+        if event == "return" and not is_return(frame.f_code, frame.f_lasti) and producer in self._items.get(key, ()):
+            self._items[key].remove(producer)
+        return partial(self._see_put, key, producer)
 
     def _on_get(self, frame: FrameType, item: object) -> None:
         if frame.f_back is not None and frame.f_back.f_code in self._getters:  # the caller returns the same item

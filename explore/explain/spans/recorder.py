@@ -6,42 +6,68 @@ transport or a server, only the outermost frame is kept.
 
 from __future__ import annotations
 
+import asyncio
 import sys
+from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from collections import Counter
 from collections.abc import Callable, Container
+from contextlib import suppress
 from math import inf
 from types import FrameType, TracebackType
+from typing import Any
 
-from ....sim.base.frames import name_package
+import trio
+
+from ....report.failures.story import SourceLine
+from ....sim.base.frames import name_package, walk_host_frames
 from ....sim.record import DEATHS, Record
 from ....sim.recording.trace import TraceEvent
 from ....sim.world import World
 from ..changes.places import Place
 from ..changes.recorder import Change, ChangeRecorder
 from ..changes.tracer import Call, Function, Tracer
-from ..questions.errors import ErrorInquiry
+from ..questions.errors import ErrorInquiry, Flight
 from ..questions.question import Question
 from ..questions.traced import SeenCall
+from ..races.files import is_observed
 from .causes import Causes
-from .span import Span
+from .span import Kind, Span
 
-__all__ = ["SpanInquiry", "is_subject"]
+__all__ = ["TRANSPORTS", "SpanInquiry", "find_task_origin", "is_subject"]
 
-_TRANSPORTS = ("anyio", "httpx", "httpcore", "greenlet", "gevent")
+TRANSPORTS = ("anyio", "httpx", "httpcore", "greenlet", "gevent")
 """The packages that are never subjects.  Killpoint's own HTTP client calls some of them."""
 _WORK, _SPAN_WORK = 600_000, 25
-"""The work for the wanted causes, and as much for all others.  Copying one value is one unit, and takes about a microsecond."""
+"""The work for the wanted causes, and as much for the starts and for all others.  Copying one value is one unit of about 1 µs."""
 _NEAR = 300
 """The events before a wanted event, and after a restart, during which every cause is wanted."""
 _BYTES = 4_000_000
 """The most bytes of segments that are kept uncut."""
+_OUTPUTS: dict[str, Kind] = {"disk": "disk", "observe": "observation", "log": "log"}
+_RUN_CALLBACK = asyncio.Handle._run.__code__
 
 
 def is_subject(package: str, outer: str | None, called: set[str]) -> bool:
     """Return True if a function of `package` is a subject.  `outer` is the package of its caller, or None at the start of a task."""
-    if package in _TRANSPORTS:
+    if package in TRANSPORTS:
         return False
     return package in called if outer is None and package else not package or outer in ("", package)
+
+
+def find_task_origin() -> list[SourceLine]:
+    """Return the lines that created the coroutine of the running task.  Return none in a plain thread, or if origins are not tracked."""
+    coroutine: Any = None
+    with suppress(RuntimeError):
+        coroutine = trio.lowlevel.current_task().coro
+    with suppress(RuntimeError):
+        coroutine = (task := asyncio.current_task()) and task.get_coro()
+    lines = []
+    for file, line, function in getattr(coroutine, "cr_origin", None) or ():
+        if (file, function) == (_RUN_CALLBACK.co_filename, _RUN_CALLBACK.co_name):
+            break
+        if is_observed(file) and not function.startswith("<"):
+            lines.append(SourceLine(file, line, function))
+    return lines
 
 
 class _Changes(ChangeRecorder):
@@ -74,24 +100,29 @@ class SpanInquiry(ErrorInquiry):
         subjects: The package of each running subject, by the number of its call.
         called: The packages that the user's code has called.
         is_near: Whether the run is shortly before a wanted event, or after a restart.
-        outputs: The span of each observation, by its event.
+        outputs: The span of each disk operation, observation and log line, by its event.
+        errors: The first exception of each type and origin that a call or a start has met, with its cause and its stack.
+        is_cut: Whether a limit has ended the tracing.
         raising: The cause under which each host has last met an exception.
     """
 
-    def __init__(self, question: Question, wanted: Container[int], end: float = inf, most_calls: int | None = None) -> None:
-        super().__init__(question, most_calls)
+    def __init__(self, question: Question, wanted: Container[int], end: float = inf) -> None:
+        super().__init__(question)
         self.causes = Causes(self.tracer, self._attach)
         self.subjects: dict[int, str] = {}
         self.called: set[str] = set()
         self._counts: Counter[Function] = Counter()
         self.outputs: dict[int, Span] = {}
         self.raising: dict[str, Span] = {}
+        self.errors: dict[tuple[Span, str, SourceLine], tuple[Flight, Span, tuple[SourceLine, ...]]] = {}
+        self._started: set[str | None] = set()
+        self.is_cut = False
         self.end = end
         self._wanted = wanted
         self._near_until = 0
         self.is_near = False
         self.process_hosts: set[str | None] = set()
-        self._work = {True: 0, False: 0}
+        self._work: Counter[str] = Counter()
         self._room = _BYTES
         self._changes = _Changes(self.tracer, self._add_change)
         self._running: dict[Call, tuple[SeenCall, dict[Span, Span]]] = {}
@@ -114,17 +145,25 @@ class SpanInquiry(ErrorInquiry):
         self._room -= size
         return self._room >= 0 or self.is_near
 
+    def is_starting(self, host: str) -> bool:
+        """Return True if a host has neither got a message nor made a call since its start."""
+        return host not in self._started
+
     def _spend(self, cause: Span, work: int) -> bool:
         """Count work for a cause.  Return False if its limit is reached."""
-        is_wanted = self.is_near or cause.list_causes()[-1].index in self._wanted
-        self._work[is_wanted] += work
-        if self._work[is_wanted] > _WORK:
+        if self.is_starting(cause.host) and cause.kind == "start":
+            account = "start"
+        elif self.is_near or cause.list_causes()[-1].index in self._wanted:
+            account = "wanted"
+        else:
+            account = "other"
+        self._work[account] += work
+        if self._work[account] > _WORK and account != "start":
             cause.is_partial = True
-        return self._work[is_wanted] <= _WORK
+        return self._work[account] <= _WORK
 
     def enter(self, frame: FrameType, call: Call) -> None:
         """Give a span to a subject, and to the outermost frame of any other package."""
-        super().enter(frame, call)
         if call.host in self.processes:  # such a host reports only the calls that an exception reaches
             is_called = call.parent is not None and not name_package(call.parent.function.code.co_filename)
             self.called.add(name_package(call.function.code.co_filename) if is_called else "")
@@ -166,7 +205,19 @@ class SpanInquiry(ErrorInquiry):
         assert span.cause is not None
         _, calls = self.tracer.list_stack(sys._getframe())
         span.callers = tuple(self._list_spans(calls[0] if calls else None, span.cause))
+        span.stack = self._read_stack()
         (span.cause, *span.callers)[-1].children.append(span)
+
+    def _read_stack(self) -> tuple[SourceLine, ...]:
+        """Return the traced lines of the running task.  `asyncio.wait_for` and the like start a task, so the creator's lines follow."""
+        lines = []
+        for frame in walk_host_frames(sys._getframe()):
+            if frame.f_code is _RUN_CALLBACK:  # the callers of the event loop do not work for its tasks
+                break
+            call = self.tracer.calls.get(id(frame))
+            if call is not None and call.function.code is frame.f_code:
+                lines.append(call.function.locate(frame.f_lineno))
+        return (*lines, *find_task_origin())
 
     def _add_change(self, change: Change) -> None:
         self._attach(Span("change", change.host, change.time, change.index, self.causes.find_current(), change=change))
@@ -191,6 +242,10 @@ class SpanInquiry(ErrorInquiry):
     def fail(self, frame: FrameType, call: Call, error: BaseException, link: TracebackType | None) -> None:
         """Keep an exception, in case it ends the call."""
         super().fail(frame, call, error, link)
+        flight, cause = call.state[-1].flight, self.causes.find_current()
+        key = cause.list_causes()[-1], flight.row.kind, flight.row.origin
+        if key not in self.errors:
+            self.errors[key] = flight, cause, self._read_stack()
         if call in self._running:
             seen = self._running[call][0]
             seen.result = seen.errors[frame.f_lasti] = self.values.take(error)
@@ -215,6 +270,10 @@ class SpanInquiry(ErrorInquiry):
         if self.tracer.is_over:
             return
         self.causes.note_event(event)
+        if event.kind in ("invoke", "deliver"):
+            self._started.add(event.host)
+        elif event.kind == "restart":
+            self._started.discard(event.host)
         if event.host in self.tracer.world.machines and self.tracer.world.machines[event.host].processes is not None:
             self.process_hosts.add(event.host)
         if event.kind == "restart" or event.index + _NEAR in self._wanted:
@@ -222,11 +281,13 @@ class SpanInquiry(ErrorInquiry):
         self.is_near = event.index <= self._near_until
         if event.kind in DEATHS:
             self._note_death(event)
-        elif event.kind in ("disk", "observe") and self.tracer.is_live() and self.tracer.world.running.name == event.host:
+        elif event.kind in _OUTPUTS and self.tracer.is_live() and self.tracer.world.running.name == event.host:
             cause = self.causes.find_current()
-            span = Span("disk" if event.kind == "disk" else "observation", cause.host, event.time, event.index, cause, event=event)
-            self.outputs[event.index] = span
-            self._attach(span)
+            span = self.outputs[event.index] = Span(_OUTPUTS[event.kind], cause.host, event.time, event.index, cause, event=event)
+            if span.kind == "log":  # a tree has no row for it
+                span.stack = self._read_stack()
+            else:
+                self._attach(span)
 
     def _note_death(self, event: TraceEvent) -> None:
         for call in [call for call in self._running if call.host == event.host]:

@@ -66,7 +66,7 @@ class _Node:
 
 
 class Formatter:
-    """Formats the spans of a traced run.  All rows are masked."""
+    """Formats the spans of a traced run.  The rows of trees are masked."""
 
     def __init__(self, inquiry: SpanInquiry, record: Record) -> None:
         note_run_secrets(record)
@@ -76,11 +76,15 @@ class Formatter:
         self._set_up = {each.index for each in label_server_traffic(events) if getattr(segment_of(each.detail), "setup", False)}
         self._set_up.update(event.index for event in events if not carries_data(event))
         self._operations = {operation.invoked: operation for operation in record.history.operations}
+        self._endings = {event.cause: event for event in events if event.kind == "complete"}
         self._untraced: dict[str, None] = {}
         self._is_partial = self._is_inferred = False
-        is_whole = inquiry.end == inf and not inquiry.is_cut
-        self._unfinished = "did not end" if is_whole else "has not ended yet"
-        self._unanswered = "no answer" if is_whole else "no answer yet"
+        if inquiry.is_cut or inquiry.tracer.cut is not None:
+            self._unfinished = self._unanswered = "(tracing ended)"
+        elif inquiry.end == inf:
+            self._unfinished, self._unanswered = "did not end", "no answer"
+        else:
+            self._unfinished, self._unanswered = "has not ended yet", "no answer yet"
 
     def list_notes(self) -> list[str]:
         """Return what the rows so far lack."""
@@ -95,7 +99,7 @@ class Formatter:
 
     # -- single spans -----------------------------------------------------------------------------
 
-    def _is_set_up(self, span: Span) -> bool:
+    def is_set_up(self, span: Span) -> bool:
         """Return True for a handshake or a login that succeeded."""
         if not span.sends or not self._set_up.issuperset(span.sends) or (span.kind == "request" and span.answer is None):
             return False
@@ -108,15 +112,16 @@ class Formatter:
         fates = [reword_loss(row.state) for row in rows if row.state != "delivered"]
         return " ".join(dict.fromkeys(row.text for row in rows)), next(iter(fates), "" if rows else "not sent yet")
 
-    def _describe_cause(self, span: Span) -> TraceRow:
+    def describe_cause(self, span: Span) -> TraceRow:
+        """Return the unmasked row of a call, a start or a request."""
         row = TraceRow(span.time, span.host, 0, span.kind, "", sender=span.sender)
         self._is_partial |= span.is_partial
         if span.kind == "call":
             call = self._operations[span.index]
             row.text, row.operation, row.outcome = call_text(call.function, call.argument), call.id, self._unfinished
-            if span.ending is not None:
-                row.ended = span.ending.time
-                failure = f"{span.ending.detail['outcome']}: {span.ending.detail.get('error')}"
+            if (ending := self._endings.get(span.index)) is not None:
+                row.ended = ending.time
+                failure = f"{ending.detail['outcome']}: {ending.detail.get('error')}"
                 row.outcome = f"-> {render(call.result) if call.ok else failure}"
             elif span.children and span.children[0].seen is not None and span.children[0].seen.raised:
                 row.outcome = self._describe_step(span.children[0]).outcome
@@ -152,13 +157,14 @@ class Formatter:
         elif span.event is not None:
             row.text = f"{span.event.kind} {event_text(span.event)}"
         elif span.kind == "read":
-            row.text = self._describe_read(span)
+            row.text = self.describe_read(span)
         else:
             text, row.outcome = self._read_message(span)
             row.host, row.text = span.sender, f"{'answers' if span.kind == 'answer' else 'sends'} {span.host} {text}"
         return row
 
-    def _describe_read(self, span: Span) -> str:
+    def describe_read(self, span: Span) -> str:
+        """Describe how a call has read the answer to another call's request."""
         assert span.answer is not None
         assert span.answer.request is not None
         request = span.answer.request
@@ -186,10 +192,10 @@ class Formatter:
     def list_tree(self, root: Span, most_steps: int = sys.maxsize) -> list[TraceRow]:
         """Return the rows of a tree.  A start has at most `most_steps`, and not the steps of its requests."""
         if root.kind == "start":
-            return [self._describe_cause(root), *self._list_own_steps(root, most_steps)]
+            return [self.describe_cause(root), *self._list_own_steps(root, most_steps)]
         callers = [self._describe_step(replace(each, is_continued=True, time=root.time)) for each in root.callers]
         rows = [replace(row, depth=depth) for depth, row in enumerate(callers)]
-        rows += _indent([self._describe_cause(root), *_indent(self._list_steps(root, follows_requests=True))], len(callers))
+        rows += _indent([self.describe_cause(root), *_indent(self._list_steps(root, follows_requests=True))], len(callers))
         return list(mask_rows(rows))
 
     def _list_own_steps(self, cause: Span, most: int) -> list[TraceRow]:
@@ -205,10 +211,10 @@ class Formatter:
         for child in span.children if depth < _DEEPEST else ():
             if len(rows) > most:
                 break
-            if self._is_set_up(child):
+            if self.is_set_up(child):
                 continue
             is_followed = follows_requests and child.kind == "request"
-            block = [self._describe_cause(child) if is_followed else self._describe_step(child)]
+            block = [self.describe_cause(child) if is_followed else self._describe_step(child)]
             if is_followed or child.kind == "function":
                 block += _indent(self._list_steps(child, follows_requests=follows_requests, most=most - len(rows), depth=depth + 1))
             first = firsts.setdefault(tuple((row.host, row.depth, row.text, row.outcome, row.count) for row in block), block[0])
@@ -236,26 +242,26 @@ class Formatter:
         rows = mask_rows([replace(node.row, rank=ranks[node]) for node in nodes])
         for row, node in zip(rows, nodes, strict=True):
             row.steps = tuple(self._list_own_steps(node.span, _MOST_STEPS))
-        total = sum(span.kind != "start" and not self._is_set_up(span) for span in self._inquiry.causes.spans)
+        total = sum(span.kind != "start" and not self.is_set_up(span) for span in self._inquiry.causes.spans)
         return list(rows), max(total - sum(row.count for row in rows if row.kind != "start"), 0)
 
     def _build(self, span: Span, change: Span | None, depth: int = 0) -> _Node:
         steps = list(span.walk())
-        cause = self._describe_cause(span)
+        cause = self.describe_cause(span)
         row = RequestRow(cause.time, cause.host, depth, cause.kind, cause.text, cause.outcome, cause.ended, operation=cause.operation)
         functions = [step for step in steps if step.seen is not None and not _is_trivial(step)]
         if not depth:
             row.sender, functions = span.sender, [*span.callers, *functions]
         if span.answer is not None and span.answer.cause is not span:
             functions += span.answer.callers
-        remarks = [self._describe_read(step) for step in steps if step.kind == "read"][:1]
+        remarks = [self.describe_read(step) for step in steps if step.kind == "read"][:1]
         if change is not None and (change.cause is span or (change.cause is span.cause and not depth)):
             remarks.append(f"{change.host}: {self._describe_step(change).text}")
             functions += [each for each in change.callers if not each.is_idle]
         row.functions = _name_functions(functions, self._operations[span.index].function if span.kind == "call" else "")
         row.remark = "; ".join(remarks)
         node = _Node(row, span)
-        requests = [step for step in steps if step.kind == "request" and span.kind != "start" and not self._is_set_up(step)]
+        requests = [step for step in steps if step.kind == "request" and span.kind != "start" and not self.is_set_up(step)]
         node.children = _join([self._build(each, change, depth + 1) for each in sorted(requests, key=lambda each: each.index)])
         for child in node.children:
             child.parent = node

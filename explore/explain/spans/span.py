@@ -6,13 +6,14 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Literal
 
+from ....report.failures.story import SourceLine
 from ....sim.recording.trace import TraceEvent
 from ..changes.recorder import Change
 from ..questions.traced import SeenCall
 
 __all__ = ["Span"]
 
-Kind = Literal["call", "start", "request", "answer", "function", "change", "disk", "observation", "read"]
+Kind = Literal["call", "start", "request", "answer", "function", "change", "disk", "observation", "read", "log"]
 
 
 @dataclass(eq=False, slots=True)
@@ -31,7 +32,7 @@ class Span:
         sends: The events that carry a message.
         answer: The answer to a request, or the answer that a `read` has taken.
         request: The request that an answer belongs to.
-        ending: The completion of a call, or the death of the host while a function was running.
+        ending: The death of the host while a function was running.
         is_partial: Whether a limit has left out some steps of a cause.
     """
 
@@ -50,6 +51,8 @@ class Span:
     sender: str = ""
     callers: tuple[Span, ...] = ()
     """The functions that sent a message, outermost first."""
+    stack: tuple[SourceLine, ...] = ()
+    """The lines of the task that sent a message or caused an event, and then those that created the task, innermost first."""
     sends: list[int] = field(default_factory=list)
     expects_answer: bool = False
     answer: Span | None = None

@@ -20,12 +20,13 @@ from ..recording import observe_run
 from .amnesia import find_amnesia
 from .events import propose_calls, propose_connections, propose_events, propose_faults, propose_messages
 from .locks import describe_stale_locks
-from .places import examine_code
+from .places import TracedRun, examine_code
 from .processes import propose_scheduling_points
 from .reactions import propose_reactions
 from .requests import propose_requests
 from .selection import Candidate, Context, fold_hosts, fold_starts, select_rows
 from .statements import list_shown_values, propose_statements
+from .timeline import choose_steps
 
 __all__ = ["build_story"]
 
@@ -68,18 +69,19 @@ def build_story(record: Record, scenario: type[Scenario], stop: Callable[[], boo
     if record.failure is None or not record.digest:
         return Story()
     if stop():
-        return _build_rows(record, scenario, stop, limit)
+        return _build_rows(record, scenario, stop, limit, None)
     found, traced = examine_code(record, scenario, _find_end(record), stop)  # first, because time may run out
-    told = _build_rows(record, scenario, stop, limit)
-    story = replace(
-        found, rows=told.rows, facts=told.facts, notes=told.notes, events=told.events, values=told.values, asserted=told.asserted
-    )
-    if (found.places or found.requests) and traced is not None and traced.digest != record.digest:
-        story = replace(story, notes=(*story.notes, _OTHER_PLACES.format(describe_mismatch(traced))))
-    return story
+    notes = found.notes
+    if traced is not None and traced.record.digest != record.digest:
+        if found.places or found.requests:
+            notes += (_OTHER_PLACES.format(describe_mismatch(traced.record)),)
+        traced = None
+    told = _build_rows(record, scenario, stop, limit, traced)
+    found = replace(found, rows=told.rows, steps=told.steps, facts=told.facts, events=told.events, values=told.values)
+    return replace(found, notes=told.notes + notes, asserted=told.asserted)
 
 
-def _build_rows(record: Record, scenario: type[Scenario], stop: Callable[[], bool], limit: int | None) -> Story:
+def _build_rows(record: Record, scenario: type[Scenario], stop: Callable[[], bool], limit: int | None, traced: TracedRun | None) -> Story:
     notes: list[str] = []
     named = _find_named_events(record)
     length = len(record.trace) if record.trace else record.statistics.events
@@ -100,7 +102,7 @@ def _build_rows(record: Record, scenario: type[Scenario], stop: Callable[[], boo
             return _tell_other_run(again, scenario, limit, has_variables=bool(others))
     if not record.trace:
         return Story(notes=(_NO_TRACE.format(describe_mismatch(again, _DIFFERED)),))
-    return replace(_tell(record, scenario, recording, stop, limit), notes=tuple(notes))
+    return replace(_tell(record, scenario, recording, stop, limit, traced), notes=tuple(notes))
 
 
 def _fails_alike(one: Record, other: Record) -> bool:
@@ -125,6 +127,7 @@ def _tell(
     recording: Recording | None,
     stop: Callable[[], bool],
     limit: int | None,
+    traced: TracedRun | None = None,
 ) -> Story:
     """Return the story of a traced run, without notes."""
     assert record.trace
@@ -137,7 +140,7 @@ def _tell(
     facts += describe_stale_locks(context.trace)
     candidates = [candidate for source in SOURCES for candidate in source(context)]
     rows = select_rows(candidates if limit is None else fold_hosts(fold_starts(context, candidates)), limit)
-    story = Story(tuple(rows), tuple(facts), (), len(record.trace), list_shown_values(context))
+    story = Story(tuple(rows), tuple(facts), (), len(record.trace), list_shown_values(context), steps=choose_steps(context, traced))
     if recording is not None and trace[-1].detail.get("error") == "AssertionError":
         story = replace(story, asserted=recording.asserted.get(trace[-1].host, ""))
     return story

@@ -2,30 +2,30 @@
 
 from __future__ import annotations
 
-import asyncio
 import sys
 from collections import Counter
 from collections.abc import Callable
-from contextlib import suppress
 from types import FrameType, TracebackType
-from typing import Any, NamedTuple
-
-import trio
+from typing import NamedTuple
 
 from ....report.failures.story import SourceLine
+from ....report.formatting import seconds
 from ....sim.record import Record
 from ....sim.recording.trace import TraceEvent
 from ....sim.scenario import Scenario
 from ..changes.tracer import Call, Function
 from ..questions.question import Question
-from ..races.files import is_observed
 from ..spans.choice import list_wanted_events
-from ..spans.recorder import SpanInquiry
+from ..spans.recorder import SpanInquiry, find_task_origin
 
 __all__ = ["FactInquiry", "Site", "Visit"]
 
 _MOST_CALLS, _MOST_STEPS = 500_000, 500_000
-_ORIGIN_FRAMES = 12
+"""The calls and the lines that are traced after the hosts' starts.  Each limit takes a few seconds."""
+_START_FACTOR = 4
+"""The starts together may take this many times as much.  A web framework's start makes over 500,000 calls."""
+_ORIGIN_FRAMES = 16
+"""Enough frames to pass a database driver, and reach its caller."""
 
 
 class Site(NamedTuple):
@@ -56,23 +56,43 @@ class FactInquiry(SpanInquiry):
     """
 
     def __init__(self, record: Record, end: float, stop: Callable[[], bool]) -> None:
-        super().__init__(Question("errors"), list_wanted_events(record), end, _MOST_CALLS)
+        super().__init__(Question("errors"), list_wanted_events(record), end)
+        self.tracer.longest_slice *= _START_FACTOR  # the failing run has shown that no host spins
         self.ran: dict[tuple[Function, int, str], Visit] = {}
         self.raised: dict[tuple[Function, int, str], Visit] = {}
         self.waits: set[SourceLine] = set()
         self.origins: dict[tuple[str, str], list[SourceLine]] = {}
         self._steps: Counter[int] = Counter()
-        self._total_steps = 0
+        self._calls_by_phase: Counter[bool] = Counter()
+        self._steps_by_phase: Counter[bool] = Counter()
         self._stop = stop
         self._ending: object = None
+
+    def enter(self, frame: FrameType, call: Call) -> None:
+        """End the tracing at the limit.  The starts have a limit of their own."""
+        is_start = self.is_starting(call.host)
+        most = _MOST_CALLS * _START_FACTOR if is_start else _MOST_CALLS
+        self._calls_by_phase[is_start] += 1
+        if self._calls_by_phase[is_start] == most:
+            self.tracer.is_over = self.is_cut = True
+            self.tracer.cut = call.time, f"the hosts had made {most:,} calls{' to start' if is_start else ''}"
+        super().enter(frame, call)
+
+    def describe_limit(self) -> tuple[str, ...]:
+        """Return a sentence if a limit has ended the tracing."""
+        if self.tracer.cut is None:
+            return ()
+        time, reason = self.tracer.cut
+        return (f"Tracing ended at {seconds(time)}, where {reason}.  Later requests, functions and exceptions are missing.",)
 
     def step(self, frame: FrameType, call: Call) -> None:
         """Record a line of a subject."""
         super().step(frame, call)
-        if self._total_steps >= _MOST_STEPS:
-            call.wants_lines &= bool(call.state) or self.is_near
+        is_start = self.is_starting(call.host)
+        if self._steps_by_phase[is_start] >= _MOST_STEPS:
+            call.wants_lines &= bool(call.state) or self.is_near or is_start  # a main loop begins in the start
         elif call.number in self.subjects:
-            self._total_steps += 1
+            self._steps_by_phase[is_start] += 1
             self._steps[call.number] += 1
             self.ran[call.function, frame.f_lineno, call.host] = Visit(call, self.tracer.world.now, self._steps[call.number])
 
@@ -87,7 +107,7 @@ class FactInquiry(SpanInquiry):
         if raised and call.parent is None and call.state and call.host not in self.processes:
             flight = call.state[-1].flight
             if flight is not self._ending:  # the same exception may also end the tasks that await this one
-                self.origins[call.host, flight.row.kind] = _find_origin()
+                self.origins[call.host, flight.row.kind] = find_task_origin()
             self._ending = flight
         super().leave(frame, call, result, raised=raised)
 
@@ -105,23 +125,10 @@ class FactInquiry(SpanInquiry):
                 self.waits.update(SourceLine(frame.f_code.co_filename, frame.f_lineno, frame.f_code.co_name) for frame in frames)
 
     def trace(self, record: Record, scenario: type[Scenario]) -> Record:
-        """Trace the run of a record.  After a crash, coroutines remember where they were created."""
-        evidence = record.failure.evidence if record.failure else None
+        """Trace the run of a record.  Coroutines remember where they were created."""
         depth = sys.get_coroutine_origin_tracking_depth()
-        if evidence is not None and evidence.category == "crash":
-            sys.set_coroutine_origin_tracking_depth(_ORIGIN_FRAMES)
+        sys.set_coroutine_origin_tracking_depth(_ORIGIN_FRAMES)
         try:
             return self.replay(record.schedule, scenario, probes=False)
         finally:
             sys.set_coroutine_origin_tracking_depth(depth)
-
-
-def _find_origin() -> list[SourceLine]:
-    """Return the frames that created the coroutine of the running task, or none in a plain thread."""
-    coroutine: Any = None
-    with suppress(RuntimeError):
-        coroutine = trio.lowlevel.current_task().coro
-    with suppress(RuntimeError):
-        coroutine = (task := asyncio.current_task()) and task.get_coro()
-    lines = [SourceLine(*each) for each in getattr(coroutine, "cr_origin", None) or ()]
-    return [line for line in lines if is_observed(line.file) and not line.function.startswith("<")]

@@ -1,4 +1,4 @@
-"""Fill "Where to look": the request trees of a failure, and its **places**, which are functions with a fact about them.
+"""Find the request trees of a failure, and its **places**, which are functions with a fact about them.
 
 Each fact is true of the run.  The kinds of fact have a fixed order, and no view calls a place the cause.
 """
@@ -27,7 +27,7 @@ from ..changes.tracer import Function
 from ..questions.errors import CUT_SHORT, list_first_errors
 from ..questions.question import QuestionError
 from ..races.files import is_observed, shorten_path
-from ..spans.choice import choose_trees
+from ..spans.choice import Choice, choose_trees
 from ..spans.recorder import is_subject
 from ..spans.rows import Formatter
 from ..spans.span import Span
@@ -35,7 +35,7 @@ from ..wrong_answer import find_wrong_answer, locate_wrong_answer
 from .excerpt import read_excerpt
 from .facts import FactInquiry, Site
 
-__all__ = ["examine_code"]
+__all__ = ["TracedRun", "examine_code"]
 
 _INTERRUPTIONS = ("cancellation handler", "cleanup", "preemption", "cancellation")
 """The kinds of fact that any failure lists, because a row of a request cannot show them."""
@@ -68,7 +68,20 @@ class Fact(NamedTuple):
     stack: tuple[Site, ...]
 
 
-def examine_code(record: Record, scenario: type[Scenario], end: float, stop: Callable[[], bool]) -> tuple[Story, Record | None]:
+class TracedRun(NamedTuple):
+    """A run whose code was traced.  `trees` concern the failure, the most direct first.
+
+    `other_trees` are the other calls and the rare requests.
+    """
+
+    record: Record
+    inquiry: FactInquiry
+    formatter: Formatter
+    trees: list[Choice]
+    other_trees: list[Choice]
+
+
+def examine_code(record: Record, scenario: type[Scenario], end: float, stop: Callable[[], bool]) -> tuple[Story, TracedRun | None]:
     """Return a story with the requests, places and first exceptions up to the event `end`, and the traced run.  Cost: two traced runs."""
     assert record.failure is not None
     if record.failure.signature[1] == "crash:NeverYields":  # another run would wait for the watchdog
@@ -103,6 +116,7 @@ def examine_code(record: Record, scenario: type[Scenario], end: float, stop: Cal
             places += _list_functions([request, root] if request else [*last, root], places)
     named = {place.function for place in places if place.kind != "request"} | {name for row in requests for name in row.functions}
     story = Story(
+        notes=inquiry.describe_limit(),
         exceptions=list_first_errors(inquiry, traced),
         places=tuple(places),
         requests=tuple(requests),
@@ -112,7 +126,9 @@ def examine_code(record: Record, scenario: type[Scenario], end: float, stop: Cal
         begins_with_places=begins_with_places,
         wrong_answer=locate_wrong_answer(judged),
     )
-    return story, traced
+    if begins_with_places or not related:  # such evidence often names no call
+        related, others = related + others, []
+    return story, TracedRun(traced, inquiry, formatter, related, others)
 
 
 def _list_functions(causes: Iterable[Span], others: Sequence[CodePlace]) -> list[CodePlace]:

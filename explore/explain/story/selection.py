@@ -9,7 +9,6 @@ from collections import Counter, defaultdict
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
-from math import inf
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -36,8 +35,6 @@ LAST_TOUCH = "last touch"
 """The topic of the last statement or write that touched a lost item."""
 _FLOOR = 0.4
 """The weight below which a row is left out even if there is room."""
-_QUOTAS = {"fault": 1, "call": 1, "event": 4, "item": 2, "message": 2, "connection": 5}
-"""How many rows of a kind rank before the rare reactions, among which the bug usually is.  The schedule and the evidence have the others."""
 _MANY_HOSTS = 3
 """The fewest hosts that share a row.  Two hosts that do the same are often the bug, as two leaders are."""
 
@@ -142,24 +139,9 @@ def select_rows(candidates: Sequence[Candidate], limit: int | None) -> list[Stor
         shown.update(row.events)
         said.add((row.host, row.text))
         uses.update(topics.keys())
-    ranks = {place: rank for rank, place in enumerate(_rank_rows(chosen, candidates))}
+    ranks = {place: rank for rank, place in enumerate(chosen)}
     rows = [replace(candidates[place].row, rank=ranks[place]) for place in sorted(chosen)]
     return sorted(rows, key=lambda row: (row.time, row.index))
-
-
-def _rank_rows(chosen: Sequence[int], candidates: Sequence[Candidate]) -> list[int]:
-    """Return the chosen candidates by importance: in the order of their choice, but with the rows beyond `_QUOTAS` last."""
-    counts: Counter[str] = Counter()
-    first, last = [], []
-    for place in chosen:
-        row, topics = candidates[place]
-        counts[row.kind] += 1
-        is_surplus = counts[row.kind] > _QUOTAS.get(row.kind, inf) and LAST_TOUCH not in topics
-        if is_surplus or row.text == "calm":  # the schedule shows when the faults end
-            last.append(place)
-        else:
-            first.append(place)
-    return first + sorted(last, key=lambda place: candidates[place].row.kind != "fault")
 
 
 def fold_starts(context: Context, candidates: Sequence[Candidate]) -> list[Candidate]:

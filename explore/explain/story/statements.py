@@ -16,7 +16,7 @@ from ....report.wire import Entry, follow_value, list_entries, mark_routine
 from .locks import find_stale_locks
 from .selection import FAULT, ITEM, LAST_TOUCH, RARE, Candidate, Context
 
-__all__ = ["list_shown_values", "propose_statements"]
+__all__ = ["is_write", "list_shown_values", "list_statements", "propose_statements"]
 
 _READS = re.compile(
     r"SELECT|FETCH|\w?GET(?:ALL)?|HMGET|\w+RANGE\w*|\w*(?:LEN|CARD|SCAN|MEMBERS?|EXISTS|SCORE|TTL|KEYS|INDEX)|XREAD|WATCH|BEGIN|MULTI|EXEC"
@@ -28,18 +28,26 @@ _CALLS, _RESULTS = 30, 6
 _Topics = defaultdict[Entry, dict[Hashable, float]]
 
 
-def propose_statements(context: Context) -> Iterator[Candidate]:
-    """Yield a row for each statement that is not routine, and one for the routine statements of each host."""
+def list_statements(context: Context) -> tuple[list[Entry], dict[Entry, dict[str, float]]]:
+    """Return the statements up to the violation, and the violation's items in those that carry any.  Routine statements are marked."""
     entries = list_entries(context.record.trace or (), list_shown_values(context))
     entries = [entry for entry in entries if entry.position <= context.trace[-1].index]
     if not entries:
-        return
+        return [], {}
     carried = _find_carriers(context, entries)
     mark_routine(entries, carried)
     values = set(map(str, context.items.values))
     for entry, items in carried.items():
-        if entry.routine == "repeated" and _rate_effect(entry) > 1 and not values.isdisjoint(items):
+        if entry.routine == "repeated" and is_write(entry) and not values.isdisjoint(items):
             entry.routine = ""
+    return entries, carried
+
+
+def propose_statements(context: Context) -> Iterator[Candidate]:
+    """Yield a row for each statement that is not routine, and one for the routine statements of each host."""
+    entries, carried = list_statements(context)
+    if not entries:
+        return
     busy = [entry for entry in entries if not entry.routine]
     topics: _Topics = defaultdict(dict)
     _weigh_rarity(context, busy, topics)
@@ -76,9 +84,14 @@ def list_shown_values(context: Context) -> tuple[str, ...]:
     return tuple(dict.fromkeys([*sorted(weights, key=lambda item: (-weights[item], item)), *read[:_RESULTS]]))
 
 
+def is_write(entry: Entry) -> bool:
+    """Return True for a statement that may change data."""
+    return entry.exchange is not None and not _READS.fullmatch(entry.exchange.name)
+
+
 def _rate_effect(entry: Entry) -> float:
     """Return a factor that is higher for a write than for a read."""
-    return 1.0 if entry.exchange is None or _READS.fullmatch(entry.exchange.name) else 2.0
+    return 2.0 if is_write(entry) else 1.0
 
 
 def _list_named_calls(context: Context) -> list[Operation]:

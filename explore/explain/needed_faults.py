@@ -1,0 +1,62 @@
+"""Say that a failure needs a twin, an old disk, or a fault that the scenario does not declare.  A rerun without the fault must pass."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from ...properties._support.phrases import join_with_and
+from ...report.formatting import clean
+from ...sim.base.run_options import FULL
+from ...sim.fault import AT_ONCE
+from ...sim.faults import DiskRollback, Kill, Twin
+from ...sim.record import Record, Strike
+from ...sim.rerun import Observer
+from ...sim.scenario import Scenario
+from ...sim.schedule import Inject, Schedule
+from ..nemeses.context import fault_mix, find_contract
+from .recording import observe_run
+
+__all__ = ["describe_needed_faults"]
+
+
+def describe_needed_faults(record: Record, scenario: type[Scenario]) -> tuple[str, ...]:
+    """Return a sentence for each unusual kind of fault without which the run passes.  Cost: one run for each such kind."""
+    sentences = []
+    for strikes, need in _list_unusual_faults(record, scenario):
+        again = observe_run(_remove_faults(record.schedule, strikes), scenario, Observer(), options=FULL)
+        if again is not None and again.failure is None:
+            sentences.append(clean(f"The failure needs {need}.", 600))
+    return tuple(sentences)
+
+
+def _list_unusual_faults(record: Record, scenario: type[Scenario]) -> Iterator[tuple[list[Strike], str]]:
+    """Yield the faults of each unusual kind, with a phrase for them."""
+    schedule = record.schedule
+    kinds: dict[str, list[Strike]] = {}
+    for strike in record.strikes:
+        if strike.struck:
+            kinds.setdefault(strike.fault, []).append(strike)
+    for kind, strikes in kinds.items():
+        action = schedule.actions[strikes[0].action]
+        assert isinstance(action, Inject)
+        hosts = join_with_and(list(dict.fromkeys(host for strike in strikes for host in strike.hosts)))
+        if isinstance(action.fault, Twin):
+            yield strikes, f"a duplicate of {hosts}: the run passes without it"
+        elif isinstance(action.fault, DiskRollback):
+            yield strikes, f"an old disk on {hosts}: the run passes with a plain restart"
+        # A scenario without a mix gets its faults from a script, whose author has chosen them.
+        elif fault_mix(scenario, schedule.mutant) and not find_contract(scenario, schedule.mutant).declares(action.fault):
+            yield strikes, f"the fault {kind}, which the scenario's `faults` does not declare"
+
+
+def _remove_faults(schedule: Schedule, strikes: Sequence[Strike]) -> Schedule:
+    """Return the schedule without some faults.  A rollback leaves its restart, which may be all that the failure needs."""
+    removed = {strike.action: strike for strike in strikes}
+    actions = []
+    for place, action in enumerate(schedule.actions):
+        if place not in removed:
+            actions.append(action)
+        elif isinstance(action, Inject) and isinstance(action.fault, DiskRollback):
+            restored = removed[place].time + action.fault.duration
+            actions += [Inject(restored, Kill(host, duration=AT_ONCE)) for host in removed[place].hosts]
+    return schedule.replace(actions=tuple(sorted(actions, key=lambda action: action.at)))

@@ -1,0 +1,276 @@
+"""A failure is told once, in one timeline whose steps are chosen by the data that went wrong."""
+
+import importlib
+import queue
+import re
+import sys
+import threading
+import time
+from contextlib import suppress
+from textwrap import dedent
+
+import pytest
+from browser import asked, needs_browser
+
+import killpoint
+from killpoint import Scenario, faults, operation, unique
+from killpoint.explore.explain.failure import explain_failure
+from killpoint.explore.explain.story import facts
+from killpoint.properties import KeyValue, Linearizable, NoDuplicates
+from killpoint.report.failures.eliding import elide
+from killpoint.sim.schedule import Call, Inject, Schedule
+from killpoint.sim.session import run
+
+pytestmark = [pytest.mark.medium, pytest.mark.usefixtures("short_reports")]
+
+
+def store(table, key, value):
+    table[key] = value
+
+
+def evict(table):
+    del table[min(table)]
+
+
+async def cache(host):
+    table = {}
+    while True:
+        message = await host.receive()
+        key, value = message.body
+        if value is not None:
+            store(table, key, value)
+        if len(table) > 8:
+            evict(table)
+        message.reply(table.get(key))
+
+
+class Table(Scenario):
+    hosts = dict.fromkeys(["db"], cache)
+    tolerates = 1
+    properties = (Linearizable(KeyValue()),)
+
+    @operation(key=[f"k{number}" for number in range(9)], value=unique)
+    async def put(self, client, key, value):
+        await client.request("db", (key, value), timeout=1)
+
+    @operation(key=[f"k{number}" for number in range(9)])
+    async def get(self, client, key):
+        return await client.request("db", (key, None), timeout=1)
+
+
+PUT, GET = Call(0.1, "c1", "put", {"key": "k0", "value": 7000}), Call(2.0, "c2", "get", {"key": "k0"})
+EVICTION = PUT, *(Call(0.1 + number / 10, "c1", "put", {"key": f"k{number}", "value": 7000 + number}) for number in range(1, 9)), GET
+
+
+def play(scenario, *actions):
+    return killpoint.Run(run(Schedule("test", 1, actions, budget="unlimited"), scenario, trace=True), scenario)
+
+
+def report(scenario, *actions):
+    explained = explain_failure(play(scenario, *actions).record, scenario)
+    assert not explained.warnings
+    return "\n".join(explained.lines("Timeline"))
+
+
+def with_host(program, **settings):
+    return type("Planted", (Table,), {"hosts": {"db": program}, **settings})
+
+
+def test_each_action_appears_once_in_the_order_of_time_and_the_wrong_answer_is_marked():
+    text = report(Table, *EVICTION)
+    assert len(text.splitlines()) <= 35
+    assert [text.count(f"put('k{number}', 700{number}) ->") for number in range(9)] == [1] * 9
+    times = [float(found) for found in re.findall(r"^ +([\d.]+) s ", text, re.MULTILINE)]
+    assert times == sorted(times)
+    assert re.findall(r"(\S+ -> \S+)  <- wrong", text) == ["get('k0') -> None"]
+
+
+def test_the_write_that_removed_the_value_is_shown_with_its_function_although_its_call_is_no_evidence():
+    assert re.search(r"0\.901 s +db  table loses \{'k0': 7000\}  \[test_failure_timeline.py:\d+ evict", report(Table, *EVICTION))
+
+
+def test_a_step_names_its_call_if_calls_overlap():
+    slow = Inject(0.05, faults.Pause("db", duration=0.3)), PUT, Call(0.2, "c3", "put", {"key": "k1", "value": 7001})
+    assert "table['k0'] = 7000, for c1's put" in report(Table, *slow, Inject(1.0, faults.Kill("db", duration=0.1)), GET)
+
+
+def test_a_swallowed_error_and_a_logged_error_of_the_call_are_shown():
+    async def careless(host):
+        while True:
+            message = await host.receive()
+            if message.body[1] is not None:
+                with suppress(ValueError):
+                    int("soon")
+                print("ERROR: the value was not stored")
+            message.reply(None)
+
+    text = " ".join(report(with_host(careless), PUT, GET).split())
+    assert "db catches ValueError: invalid literal" in text
+    assert "db prints ERROR: the value was not stored" in text
+
+
+async def journal(host):
+    value = None
+    if await host.disk.exists("value") and (data := await host.disk.read("value")):
+        value = int(data)
+    while True:
+        message = await host.receive()
+        if message.body[1] is not None:
+            value = message.body[1]
+            await host.disk.write("value", str(value).encode())
+        message.reply(value)
+
+
+def test_the_cause_comes_before_the_timeline_which_names_the_dropped_change():
+    text = report(with_host(journal), PUT, Inject(1.0, faults.PowerLoss("db", duration=0.1)), GET)
+    assert re.search(r"Cause: .*Fix: .*Timeline:.*db  loses \w+ of value at \S*test_failure_timeline.py.*db  restarts", text, re.DOTALL)
+
+
+@pytest.mark.parametrize(("program", "is_needed"), [(journal, True), (cache, False)])
+def test_an_old_disk_is_mentioned_only_if_a_plain_restart_passes(program, is_needed):
+    text = report(with_host(program), Inject(0.05, faults.DiskRollback("db", duration=1.0)), PUT, GET)
+    assert ("The failure needs an old disk on db" in text) == is_needed
+
+
+def test_a_twin_that_the_failure_does_not_need_is_not_mentioned():
+    assert "needs" not in report(Table, Inject(0.05, faults.Twin("db", peers=("c3",), duration=5.0)), *EVICTION)
+
+
+@pytest.mark.parametrize(("mix", "is_undeclared"), [(faults.pauses(), True), (faults.kills(), False), (faults.power_losses(), False)])
+def test_a_needed_fault_outside_the_mix_is_named(mix, is_undeclared):
+    text = report(with_host(cache, faults=mix), PUT, Inject(1.0, faults.Kill("db", duration=0.1)), GET)
+    assert ("needs the fault kill, which the scenario's `faults` does not declare" in text) == is_undeclared
+
+
+def step():
+    pass
+
+
+def make_busy(start, request):
+    async def busy(host):
+        for _ in range(start):
+            step()
+        while True:
+            message = await host.receive()
+            for _ in range(request):
+                step()
+            message.reply(None)
+
+    return with_host(busy)
+
+
+def test_the_limit_of_the_tracer_begins_after_the_start(monkeypatch):
+    monkeypatch.setattr(facts, "_MOST_CALLS", 100)
+    text = report(make_busy(300, 10), PUT, GET)
+    assert "c2 > db  ('k0', None) -> None" in text
+    assert "Tracing ended" not in text
+
+
+@pytest.mark.parametrize(("start", "calls", "words"), [(0, 200, "had made 100 calls."), (500, 0, "had made 400 calls to start.")])
+def test_a_report_says_when_the_tracer_has_reached_its_limit(monkeypatch, start, calls, words):
+    monkeypatch.setattr(facts, "_MOST_CALLS", 100)
+    explained = explain_failure(play(make_busy(start, calls), PUT, GET).record, make_busy(start, calls))
+    for verbose in False, True:
+        text = " ".join(" ".join(explained.lines("Timeline", verbose=verbose)).split())
+        assert words in text
+        assert not re.search("not ended|did not end|not returned", text)
+
+
+def test_a_refused_put_is_not_the_producer_of_an_item():
+    def bake(order):
+        time.sleep(0.25)
+
+    def bakery(host):
+        def work():
+            while True:
+                bake(orders.get())
+
+        orders = queue.Queue(1)
+        threading.Thread(target=work, daemon=True).start()
+        while True:
+            message = host.receive()
+            with suppress(queue.Full):
+                orders.put_nowait(message.body[1])
+            message.reply(None)
+
+    orders = (0.1, 1), (0.15, 2), (0.2, 3), (1.0, 3)
+    played = play(with_host(bakery, properties=()), *(Call(at, "c1", "put", {"key": "k0", "value": order}) for at, order in orders))
+    assert ["bake(order=3)" in str(played.ask("trace", call)) for call in (3, 4)] == [False, True]
+
+
+@pytest.fixture
+def tally(tmp_path, monkeypatch):
+    """Install a package that counts through a driver, which sends from a task of its own."""
+    driver = """
+        import asyncio
+
+        async def send(client, body):
+            return await client.request("db", body, timeout=1)
+
+        async def execute_command(client, body):
+            return await asyncio.create_task(send(client, body))
+    """
+    logic = """
+        import smalldriver
+
+        async def add_one(client):
+            value = (await smalldriver.execute_command(client, ("n", None)) or 0) + 1
+            await smalldriver.execute_command(client, ("n", value))
+            return value
+    """
+    (folder := tmp_path / "site-packages").mkdir()
+    (folder / "smalldriver.py").write_text(dedent(driver))
+    (folder / "smalltally.py").write_text(dedent(logic))
+    monkeypatch.syspath_prepend(folder)
+    yield importlib.import_module("smalltally")
+    del sys.modules["smalltally"], sys.modules["smalldriver"]
+
+
+def test_the_function_of_an_installed_package_is_named_and_its_driver_is_not(tally):
+    class Counting(Scenario):
+        hosts = dict.fromkeys(["db"], cache)
+        loop = "asyncio"
+        properties = (NoDuplicates("add", across=True),)
+
+        @operation()
+        async def add(self, client):
+            return (await tally.add_one(client),)
+
+    text = report(Counting, Call(0.1, "c1", "add", {}), Call(0.1, "c2", "add", {}))
+    assert "smalltally.py:5 add_one" in text
+    assert "smalltally.py:6 add_one" in text
+    assert "execute_command" not in text
+
+
+def test_a_text_is_cut_where_rows_agree_and_keeps_every_difference():
+    texts = [f"UPDATE jobs SET note='{'x ' * 40}', state='{state}', body='{'y ' * 40}' WHERE id={job}" for state, job in ("a1", "b2")]
+    first = elide(texts[0], texts, (), 70)
+    assert len(first) <= 70
+    for part in "UPDATE jobs", "state='a", "id=1":
+        assert part in first
+
+
+def test_a_text_keeps_the_values_of_the_evidence():
+    assert "job-7" in elide(f"LPUSH queue {'x ' * 60}job-7{' y' * 60}", (), ["job-7"], 50)
+
+
+def test_a_notebook_has_the_timeline_with_folded_rows_that_hold_their_trees():
+    html = play(Table, *EVICTION).explain()._repr_html_()
+    assert re.search(r'<details data-row="call"[^>]* data-wrong><summary>.*?</summary>.*?class="request-tree', html, re.DOTALL)
+    assert not re.search(r"<details[^>]* open[^>]* data-row|<details data-row[^>]* open", html)
+
+
+@pytest.mark.smoke
+@pytest.mark.slow
+@needs_browser
+def test_the_page_opens_on_the_wrong_answer_and_no_scrolling_area_is_inside_another(tmp_path):
+    reads = [Call(1.0 + number / 100, "c3", "get", {"key": "k8"}) for number in range(12)]
+    script = """
+        const [row, pane] = ["[data-wrong]", ".races"].map((name) => document.querySelector(name).getBoundingClientRect());
+        for (const each of document.querySelectorAll("details")) each.open = true;
+        const areas = [...document.querySelectorAll("*")].filter((each) => /auto|scroll/.test(getComputedStyle(each).overflowY));
+        const nested = areas.filter((inner) => areas.some((outer) => outer !== inner && outer.contains(inner)));
+        return { visible: pane.top < row.top && row.bottom <= pane.bottom, nested: nested.map((each) => each.className) };
+    """
+    page = play(Table, *EVICTION[:-1], *reads, GET).timeline().html()
+    assert asked(page, script, tmp_path) == {"visible": True, "nested": []}
