@@ -324,14 +324,15 @@ class HangCheck:
             list(self._rounds.call_all(again, starts, deadline))
             watch.call(again)
             lines = symptoms.describe()
-        if watch.is_lasting:
-            return HELD
-        if watch.has_relapsed and not self._has_lost_host:  # such a host has to be ejected again and again
+        if watch.needs_control:
             with self._replay_without_faults() as control, control.detach():
                 list(self._rounds.call_all(control, starts))
-                needs_faults = watch.needs_faults(control)
-            if needs_faults:
-                return self._judge_relapse(watch.relapses[0], lines)
+                watch.compare(control)
+        if watch.is_lasting:
+            return HELD
+        # The visits' own calls may end a relapse, and a lost host has to be ejected again and again.
+        if watch.relapse is not None and watch.is_final and not self._has_lost_host:
+            return self._judge_relapse(watch.relapse, lines)
         if deadline < DEFAULT_DEADLINE and not self._passes_by_default():
             error = self._describe_errors(self._excuses.list_unexcused(failed[-1]) or failed[-1].results)[0]
             return self._doubt_failure(f"only frequent calls ended a stall ({error})", is_certain=True) or _doubt_mask(error)
@@ -648,16 +649,17 @@ class HangCheck:
 
         watch = RelapseWatch(self._rounds, shows_recovery)
         with self._replay(self._record.schedule, False) as again, again.detach():
-            burst = call_burst(again, self._rounds, shows_recovery, self._terms.deadline)
+            burst = call_burst(again, self._rounds, shows_recovery, self._starts)
             if burst is None:
                 return None
             watch.call(again)
-        if watch.has_relapsed:
+        if watch.needs_control:
             with self._replay_without_faults() as control, control.detach():
                 for _ in range(burst.rounds):  # they may use up a stock
                     self._rounds.call_long(control, Round(0.0))
-                if watch.needs_faults(control):
-                    return None
+                watch.compare(control)
+        if watch.relapse is not None:
+            return None
         if not burst.is_steady or not watch.is_lasting:
             return _doubt_mask(error)
         repair = f"a burst of {burst.calls:,} calls repaired that"

@@ -67,6 +67,7 @@ def test_a_client_that_catches_up_by_its_calls_gets_a_warning():
         pytest.param(lag(lambda _number, _seconds: "refused"), id="refused"),
         pytest.param(lag(lambda _number, _seconds: "closed"), id="without a host"),
         pytest.param(lag(lambda _number, seconds: "done" if seconds < 7.0 else "behind"), id="for some time"),
+        pytest.param(lag(lambda _number, seconds: "behind" if 6.0 < seconds < 8.9 else "done"), id="except before the deadline"),
     ],
 )
 def test_a_client_that_does_not_catch_up_in_time_fails(choose_reply):

@@ -16,12 +16,14 @@ BY_ROUNDS, BY_BURST = 45, 200
 """The errors of four rounds, which only a short deadline brings within ten seconds, and more errors than all rounds cause."""
 
 
-def play(*, errors, window=10.0, seconds=inf, calls=inf, deadline=30.0, heartbeat=None, expires=inf, others=()):
+def play(*, errors, window=10.0, seconds=inf, calls=inf, deadline=30.0, heartbeat=None, again=None, others=(), **times):
     """Run a server that fails two calls in three after its restart.
 
-    After `errors` of them within `window` seconds, it works for `seconds` and for `calls`.  With or without a restart, it fails every
-    call after `expires` seconds.
+    After `errors` of them within `window` seconds, it works for `seconds` and for `calls`.  From then on, `again` errors are
+    enough.  It works for good after `repaired` seconds.  With or without a restart, it fails the first call after `idle` silent seconds,
+    and every call after `expires` seconds.
     """
+    expires, repaired, idle = (times.get(name, inf) for name in ("expires", "repaired", "idle"))
 
     async def tick():
         while heartbeat:  # noqa: ASYNC110
@@ -29,18 +31,19 @@ def play(*, errors, window=10.0, seconds=inf, calls=inf, deadline=30.0, heartbea
 
     async def serve(host):
         began, recent, last_time, last_call = trio.current_time(), [], -inf, -inf
+        now, needed = began, errors
         async with trio.open_nursery() as nursery:
             nursery.start_soon(tick)
             for number in count():
                 message = await host.receive()
-                now = trio.current_time()
-                is_masked = now < last_time and number < last_call
+                previous, now = now, trio.current_time()
+                is_masked = (now < last_time and number < last_call) or now > began + repaired
                 is_broken = host.incarnation > 1 and number % 3 and not is_masked
                 if is_broken:
                     recent = [*(time for time in recent if time > now - window), now]
-                if len(recent) >= errors:
-                    recent, last_time, last_call = [], now + seconds, number + calls
-                message.reply("error" if is_broken or now > began + expires else "done")
+                if len(recent) >= needed:
+                    recent, last_time, last_call, needed = [], now + seconds, number + calls, again or errors
+                message.reply("error" if is_broken or now > began + expires or now > previous + idle else "done")
 
     class Masking(Scenario):
         hosts = dict.fromkeys(["n1", "n2"], serve)
@@ -83,12 +86,32 @@ def test_a_lasting_repair_by_a_burst_is_a_warning():
     assert summarize(play(errors=BY_BURST)) == [("stuck-operation", "warning")]
 
 
-def test_a_mask_that_lasts_for_some_calls_fails():
-    assert summarize(play(errors=BY_BURST, calls=1500)) == "NoHang"
+@pytest.mark.parametrize("window", [10.0, inf])
+def test_a_mask_that_lasts_for_some_calls_fails(window):
+    assert summarize(play(errors=BY_BURST, window=window, calls=1500)) == "NoHang"
 
 
 def test_a_stall_that_returns_during_the_burst_is_unknown_although_the_last_rounds_work():
-    assert summarize(play(errors=BY_BURST, window=inf, calls=1500)) == UNKNOWN
+    assert summarize(play(errors=BY_BURST, again=1, calls=1500)) == UNKNOWN
+
+
+@pytest.mark.parametrize("deadline", [30.0, 600.0])
+def test_a_repair_long_after_the_deadline_does_not_excuse_a_burst_that_masks(deadline):
+    assert summarize(play(errors=BY_BURST, seconds=60.0, repaired=3600.0, deadline=deadline)) == "NoHang"
+
+
+def test_a_repair_long_after_a_short_deadline_does_not_confirm_rounds_that_mask():
+    assert summarize(play(errors=BY_ROUNDS, seconds=60.0, repaired=3600.0)) == UNKNOWN
+
+
+@pytest.mark.parametrize(("errors", "doubts"), [(BY_ROUNDS, []), (BY_BURST, [("stuck-operation", "warning")])])
+def test_an_idle_timeout_hides_neither_a_repair_nor_a_mask(errors, doubts):
+    assert summarize(play(errors=errors, idle=300.0)) == doubts
+    assert summarize(play(errors=errors, idle=300.0, seconds=3600.0)) == "NoHang"
+
+
+def test_a_mask_that_returns_within_the_round_after_an_idle_timeout_is_unknown():
+    assert summarize(play(errors=BY_BURST, again=3, idle=300.0, seconds=3600.0)) == UNKNOWN
 
 
 def test_a_host_that_has_lost_its_disk_may_be_ejected_again_and_again():
