@@ -66,6 +66,7 @@ class Recorder:
     Arguments and results are converted to history values.  Lists, sets, mappings, arrays and dataclasses become tuples.  Enum members
     become their values, decimals become fractions, and dates, paths and UUIDs become strings.  A msgspec struct keeps its class, and its
     fields are converted.  If it is mutable or has `eq=False`, it is copied into a frozen class of the same name that compares by value.
+    A frozen struct with its own `__eq__` or `__post_init__` keeps the types of its fields, because those methods need them.
 
     Args:
         keep_types: Record immutable values unchanged, so that `Paid(7)` differs from `Cancelled(7)`.  A set becomes a frozen set, and the
@@ -183,7 +184,10 @@ def _to_value(thing: object, keep_types: bool) -> Value:
 def _freeze_struct(struct: Struct, keep_types: bool) -> Value:
     """Return an immutable copy with converted fields.  It equals only the copies of structs of the same class."""
     kind, names = type(struct), struct.__struct_fields__
+    keeps_class = is_frozen_record(kind) and not compares_by_identity(kind)
+    if keeps_class and (kind.__eq__ is not Struct.__eq__ or hasattr(kind, "__post_init__")):  # checking and saving call them
+        keep_types = True
     parts = {name: _to_value(getattr(struct, name), keep_types) for name in names}
-    if is_frozen_record(kind) and not compares_by_identity(kind):
+    if keeps_class:
         return replace_fields(struct, parts)
     return make_record_class(name_class(kind), names, (), (), is_tuple=False)(**parts)

@@ -89,3 +89,28 @@ def test_the_fields_of_a_struct_are_converted_and_compared_by_value(tmp_path, op
 def test_keep_types_also_keeps_the_types_of_fields(frozen):
     box = msgspec.defstruct("Box", ["content"], frozen=frozen)
     assert record(("write", box(Colour.RED), None), keep_types=True).history().operations[0].argument.content is Colour.RED
+
+
+class Validated(msgspec.Struct, frozen=True):
+    day: date
+
+    def __post_init__(self):
+        assert self.day.year >= 2000
+
+
+class Monthly(msgspec.Struct, frozen=True):
+    day: date
+
+    def __eq__(self, other):
+        return isinstance(other, Monthly) and self.day.month == other.day.month
+
+    def __hash__(self):
+        return self.day.month
+
+
+@pytest.mark.parametrize("kind", [Validated, Monthly])
+@pytest.mark.parametrize(("month", "expected"), [(1, "valid"), (2, "invalid")])
+def test_the_methods_of_a_frozen_struct_get_the_types_of_its_fields(tmp_path, kind, month, expected):
+    log = record(("write", kind(date(2020, 1, 2)), None), ("read", None, kind(date(2020, month, 2))))
+    log.save(tmp_path / "history.jsonl")
+    assert check(log.history(), "register").status == check(tmp_path / "history.jsonl", "register").status == expected
