@@ -23,7 +23,7 @@ def describe_needed_faults(record: Record, scenario: type[Scenario]) -> tuple[st
     """Return a sentence for each unusual kind of fault without which the run passes.  Cost: one run for each such kind."""
     sentences = []
     for strikes, need in _list_unusual_faults(record, scenario):
-        again = observe_run(_remove_faults(record.schedule, strikes), scenario, Observer(), options=FULL)
+        again = observe_run(_remove_faults(record, strikes), scenario, Observer(), options=FULL)
         if again is not None and again.failure is None:
             sentences.append(clean(f"The failure needs {need}.", 600))
     return tuple(sentences)
@@ -49,11 +49,14 @@ def _list_unusual_faults(record: Record, scenario: type[Scenario]) -> Iterator[t
             yield strikes, f"the fault {kind}, which the scenario's `faults` does not declare"
 
 
-def _remove_faults(schedule: Schedule, strikes: Sequence[Strike]) -> Schedule:
-    """Return the schedule without some faults.  A rollback leaves its restart, which may be all that the failure needs."""
+def _remove_faults(record: Record, strikes: Sequence[Strike]) -> Schedule:
+    """Return the schedule of a run without some faults.  A rollback leaves its restart, which may be all that the failure needs."""
+    schedule = record.schedule
     removed = {strike.action: strike for strike in strikes}
     actions = []
     for place, action in enumerate(schedule.actions):
+        if action.at > record.ended:  # it could cause another failure
+            continue
         if place not in removed:
             actions.append(action)
         elif isinstance(action, Inject) and isinstance(action.fault, DiskRollback):

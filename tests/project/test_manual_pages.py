@@ -130,11 +130,11 @@ def test_the_crash_report_is_as_the_page_shows_and_its_fix_works(paste, shell):
     page = "docs/how-to/crash-sweep.md"
     paste(page)
     command, *shown = blocks(page, "console")[-1].splitlines()
-    report = "\n".join(line for line in shown if line != "...")
+    report = ".*".join(re.escape(line.removeprefix("...")) for line in shown if line != "...")
     found = shell(command.removeprefix("$ "), shrink=True).stdout
-    assert report in found
+    assert re.search(report, found, re.DOTALL)
     replay = re.search(r"^Replay: +(.*)$", found, re.MULTILINE)[1]
-    assert report in shell(replay, shrink=True).stdout
+    assert re.search(report, shell(replay, shrink=True).stdout, re.DOTALL)
     (suggestion,) = json.loads(shell(f"{replay} --json", shrink=True).stdout)["crash_report"]["suggestions"]
     assert suggestion["source"] == {"file": "store.py", "line": 9, "function": "main", "caller": None}
     fix = blocks(page, "py")[-1]

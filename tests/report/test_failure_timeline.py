@@ -132,6 +132,11 @@ def test_an_old_disk_is_mentioned_only_if_a_plain_restart_passes(program, is_nee
     assert ("The failure needs an old disk on db" in text) == is_needed
 
 
+def test_a_later_fault_does_not_hide_that_the_failure_needs_an_old_disk():
+    later = Inject(3.0, faults.PowerLoss("db", duration=0.1)), Call(4.0, "c2", "get", {"key": "k0"})
+    assert "needs an old disk" in report(with_host(journal), Inject(0.05, faults.DiskRollback("db", duration=1.0)), PUT, GET, *later)
+
+
 def test_a_twin_that_the_failure_does_not_need_is_not_mentioned():
     assert "needs" not in report(Table, Inject(0.05, faults.Twin("db", peers=("c3",), duration=5.0)), *EVICTION)
 
