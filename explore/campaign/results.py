@@ -151,7 +151,8 @@ class Results:
             for one in mask_results(batch.tallies):
                 tally.merge(one)
             self._store_tally(seed, tally)
-            rows = [(seed, *msgspec.structs.astuple(failed)) for failed in mask_results(batch.failures)]
+            failures = mask_results(batch.failures)
+            rows = [(seed, one.number, one.property, one.kind, one.reason, one.actions, one.schedule) for one in failures]
             self._db.executemany("INSERT OR REPLACE INTO failures VALUES (?, ?, ?, ?, ?, ?, ?)", rows)
 
     def store_suspects(self, seed: int, doubts: Mapping[int, Doubt], cleared: Collection[int]) -> None:
