@@ -21,8 +21,9 @@ Every entry point must get the same run from a schedule:
 from __future__ import annotations
 
 import gc
-from collections.abc import Callable
-from contextlib import AbstractContextManager
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager
+from contextvars import ContextVar
 from functools import partial
 
 from ...properties._support.gc_control import gc_frozen
@@ -42,7 +43,25 @@ from ..storage.unfinished_runs import attach_unfinished
 from .abandon import RunAbandoned
 from .finish import finish_run, label_run
 
-__all__ = ["pin_failure", "search"]
+__all__ = ["freeze_objects", "pin_failure", "search"]
+
+_is_frozen = ContextVar("is_frozen", default=False)
+
+
+@contextmanager
+def freeze_objects() -> Iterator[None]:
+    """Spare the collections within runs a scan of everything that exists now.  Only the outermost block pays for a full collection."""
+    rebind_imported_names()  # before freezing hides the modules' objects from `gc`
+    if _is_frozen.get():
+        yield
+        return
+    gc.collect()  # frozen garbage would stay for the whole search
+    token = _is_frozen.set(True)
+    try:
+        with gc_frozen():
+            yield
+    finally:
+        _is_frozen.reset(token)
 
 
 def search(
@@ -77,10 +96,7 @@ def search(
     """
     require_sources(scenario.mutant(mutant).operations())
     rerun = execute or partial(run, scenario=scenario)
-    # Runs collect garbage at fixed points.  Freezing spares those collections a scan of everything that was imported.
-    rebind_imported_names()  # before freezing hides the modules' objects from `gc`
-    gc.collect()  # frozen garbage would stay for the whole search
-    with gc_frozen():
+    with freeze_objects():
         for number in range(first, examples):
             if stop():
                 return None

@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-import gc
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 
 from hypothesis import Verbosity
 from hypothesis.database import InMemoryExampleDatabase
 
+from ....explore.campaign.loop import freeze_objects
 from ....explore.generate import survey_single_faults
-from ....properties._support.gc_control import gc_frozen
-from ....sim.activation.patching import rebind_imported_names
 from ....sim.base.hypothesis_generator import register_generator
 from ....sim.record import Record
 from ...jobs.lookahead import Declined, Lookahead, describe_failure
@@ -55,9 +53,7 @@ class BatchSearch:
         """Run batches until the configuration is satisfied, and then the deferred ones.  Return the first failure, or None."""
         progress, config = self._progress, self._config
         register_generator()
-        rebind_imported_names()  # before freezing hides the modules' objects from `gc`
-        gc.collect()  # frozen garbage would stay for the whole search
-        with gc_frozen(), self._jobs as jobs:  # freezing spares the collections within runs a scan of everything that was imported
+        with freeze_objects(), self._jobs as jobs:
             if config.settings.verbosity >= Verbosity.verbose:
                 jobs.use_one_job("Hypothesis's verbosity prints the runs in order")
             if config.settings.backend != "hypothesis":
