@@ -16,13 +16,15 @@ import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
-from typing import NamedTuple, Self
+from typing import TYPE_CHECKING, NamedTuple, Self
 
-from ...sim.processes import find_process_hosts
-from ...sim.scenario import Scenario
-from .workers import running_workers
+if TYPE_CHECKING:
+    from ...sim.scenario import Scenario
 
-__all__ = ["CAP", "TimeLimit", "call_when_reached", "count_as_worker"]
+__all__ = ["CAP", "TimeLimit", "call_when_reached", "count_as_worker", "running_workers"]
+
+running_workers: dict[int, int] = {}
+"""The process id of each worker that has not been joined, with that of its parent.  A fork inherits the entries of its siblings."""
 
 CAP = 5
 """The most wall time of a default limit, as a multiple of its seconds.  A process with a quarter of a core still gets its whole limit."""
@@ -46,6 +48,8 @@ class TimeLimit:
     @classmethod
     def by_default(cls, seconds: float, scenario: type[Scenario]) -> Self:
         """Start a limit that the user has not chosen, for runs of a scenario."""
+        from ...sim.processes import find_process_hosts  # noqa: PLC0415  # `killpoint check` must run where the simulator cannot
+
         return cls(seconds, counts_cpu=not find_process_hosts(scenario))
 
     def start_another(self, seconds: float) -> TimeLimit:

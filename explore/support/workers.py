@@ -29,6 +29,7 @@ from typing import Any, Self, TypeAlias, TypeVar
 from ...properties._support.interruption import check_watcher
 from ...sim.base.proxies import mark_real_proxies
 from ...sim.base.user_errors import AuthorError, describe_user_error
+from .time_limits import running_workers
 from .user_modules import list_child_path
 
 __all__ = [
@@ -41,7 +42,6 @@ __all__ = [
     "WorkerPool",
     "answer_calls",
     "messages",
-    "running_workers",
     "wait_for_any",
 ]
 
@@ -53,9 +53,6 @@ POLL = 0.1
 
 LAST_CALL = 0.2
 """Seconds that a closing pool waits for the calls in progress, before it kills their workers."""
-
-running_workers: dict[int, int] = {}
-"""The process id of each worker that has not been joined, with that of its parent.  A fork inherits the entries of its siblings."""
 
 _PR_SET_PDEATHSIG = 1
 _BOOT = f"import sys; sys.path[:] = sys.argv[2:] or sys.path; from {__name__} import _main; _main(int(sys.argv[1]))"
