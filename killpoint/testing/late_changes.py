@@ -7,7 +7,7 @@ pass without them, and fail with them again.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 
 from ..explore.marked.leftovers import restore
 from ..sim.state import Change, Holder
@@ -30,22 +30,30 @@ class LateChanges:
             self._before.setdefault((change.path, id(holder.owner)), (holder, holder.saved))
 
     def undo_if_fatal(self, fails: Callable[[], bool]) -> list[Holder]:
-        """Undo the changes and return their holders, if a failure needs them.  `fails` repeats the run, at most twice."""
-        before = list(self._before.values())
-        if not before:
-            return []
-        current = [(holder, holder.read()) for holder, _ in before]
-        _restore_all(before)
-        try:
-            fails_anyway = fails()
-        finally:
-            _restore_all(current)
-        if fails_anyway or not fails():
-            return []
-        _restore_all(before)
-        return [holder for holder, _ in before]
+        """Undo the changes that a failure needs, and return their holders.
 
+        `fails` repeats the run: at most twice, and then once for each change if the failure needs any.
+        """
+        current = {holder: holder.read() for holder, _ in self._before.values()}
 
-def _restore_all(contents: Iterable[tuple[Holder, _Content]]) -> None:
-    for holder, content in contents:
-        restore(holder, content)
+        def undo_only(chosen: Collection[Holder]) -> None:
+            for holder, content in self._before.values():
+                restore(holder, content if holder in chosen else current[holder])
+
+        def fails_without(chosen: Collection[Holder]) -> bool:
+            undo_only(chosen)
+            try:
+                return fails()
+            finally:
+                undo_only(())
+
+        needed = list(current)
+        if not needed or fails_without(needed) or not fails():
+            return []
+        # Another test's thread may have signed off, and later tests rely on that change.
+        for holder in current:
+            others = [each for each in needed if each is not holder]
+            if others and not fails_without(others):
+                needed = others
+        undo_only(needed)
+        return needed

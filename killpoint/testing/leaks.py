@@ -6,6 +6,7 @@ import sys
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import cache, partial
+from threading import Event
 from typing import Any
 
 from ..sim.base.frames import part_of_importlib
@@ -16,6 +17,9 @@ __all__ = ["finding_leaks"]
 
 _BOOTSTRAP: dict[str, Any] = vars(sys.modules["_frozen_importlib"])
 
+_FLAGS = (Event,)
+"""The classes that are watched only for late changes.  A test that sets a shared flag, such as one to stop its threads, gets no warning."""
+
 
 def _is_application(module: str) -> bool:
     return is_library(module) and is_user_module(module)
@@ -24,7 +28,7 @@ def _is_application(module: str) -> bool:
 @cache
 def _watch_modules() -> StateWatch:
     """Return the watch that all tests share, because the first search of a module is slow."""
-    return StateWatch(is_library, list_standard_objects())
+    return StateWatch(is_library, list_standard_objects(), _FLAGS)
 
 
 @part_of_importlib
@@ -44,7 +48,7 @@ def finding_leaks(shared: Mapping[str, object], on_return: list[Callable[[], Non
         on_return: The scenario's list of that name.
         late: Receives the changes that come after the test has returned.
     """
-    modules, values = _watch_modules(), StateWatch(is_library, list_standard_objects())
+    modules, values = _watch_modules(), StateWatch(is_library, list_standard_objects(), _FLAGS)
     modules.accept()
     modules.add_loaded(_is_application)
     for name, value in shared.items():
@@ -65,7 +69,7 @@ def finding_leaks(shared: Mapping[str, object], on_return: list[Callable[[], Non
         _BOOTSTRAP["_load_unlocked"] = load
         on_return.pop()
     changes = list_changes()
-    paths += dict.fromkeys(change.path for change in changes)
+    paths += dict.fromkeys(change.path for change in changes if type(change.holder.owner) not in _FLAGS)
     if at_return:
         early = {(change.path, id(change.new)) for change in at_return[0]}
         late.add(change for change in changes if (change.path, id(change.new)) not in early)

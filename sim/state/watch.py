@@ -126,10 +126,12 @@ class StateWatch:
     Args:
         is_watched: Returns True for the name of a module whose instances are entered.
         seen: The objects to leave out, by their address.  The watch adds its own, so that watches can share the dictionary.
+        classes: Further classes whose instances are entered.
     """
 
-    def __init__(self, is_watched: Callable[[str], bool], seen: dict[int, object]) -> None:
+    def __init__(self, is_watched: Callable[[str], bool], seen: dict[int, object], classes: tuple[type, ...] = ()) -> None:
         self._is_watched = is_watched
+        self._classes = classes
         self._seen = seen
         self._groups: list[_Group] = []
 
@@ -199,7 +201,7 @@ class StateWatch:
                 return []
             self._seen[id(value)] = value
             return [Attributes(value, path, attributes_of(value))]
-        if origin not in _CONTAINERS and not self._is_watched(origin):
+        if origin not in _CONTAINERS and not self._is_watched(origin) and not issubclass(kind, self._classes):
             return []
         self._seen[id(value)] = value
         if kind is FunctionType:

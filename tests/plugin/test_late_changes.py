@@ -34,6 +34,9 @@ def run(pytester, body):
     ("body", "path"),
     [
         pytest.param("def test():\n assert not ALARMS\n start(lambda: ALARMS.append(1))", "test_it.ALARMS", id="next run"),
+        pytest.param(
+            "FIRED = threading.Event()\ndef test():\n assert not FIRED.is_set()\n start(FIRED.set)", "test_it.FIRED._flag", id="event"
+        ),
         pytest.param("def test():\n assert alarms < 3\n start(count)", "test_it.alarms", id="later run"),
         pytest.param("def test_a():\n start(count)\ndef test_b():\n assert not alarms", "test_it.alarms", id="next test"),
         pytest.param(
@@ -53,6 +56,23 @@ def test_a_failure_by_a_late_change_is_a_doubt(pytester, body, path):
     result = run(pytester, body)
     assert result.ret == 0
     result.stdout.fnmatch_lines([f"*shared-state*failed only because threads that outlived earlier runs had changed `{path}`*"])
+
+
+@pytest.mark.medium
+def test_only_the_late_changes_that_a_failure_needs_are_undone(pytester):
+    body = """
+MEMBERS = ["a"]
+def test_leaves():
+    start(MEMBERS.clear)
+def test_watchdog():
+    assert not alarms
+    start(count)
+def test_has_left():
+    assert not MEMBERS
+"""
+    result = run(pytester, body)
+    result.assert_outcomes(passed=3)
+    result.stdout.fnmatch_lines(["*outlived earlier runs had changed `test_it.alarms`.*"])
 
 
 @pytest.mark.smoke
