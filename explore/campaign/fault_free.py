@@ -12,10 +12,11 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from ...sim.base.run_options import FULL, RunOptions
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Call, Load, Schedule
-from ...sim.session import run
+from ...sim.session import execute
 from ..support.catch_up import repeat_with_catch_up
 
 __all__ = ["find_fault_free_failure", "plan_fault_free_run"]
@@ -26,13 +27,14 @@ _TURNS_PER_CALL = 3
 """The turns that a load keeps without faults for each call that it made with them.  Busy clients lose some turns in any run."""
 
 
-def find_fault_free_failure(scenario: type[Scenario], number: int, record: Record) -> Record | None:
+def find_fault_free_failure(scenario: type[Scenario], number: int, record: Record, options: RunOptions = FULL) -> Record | None:
     """Run the calls of a passing schedule without faults and losses, if it is due.  Return that run if it fails."""
     schedule = plan_fault_free_run(scenario, number, record)
     if schedule is None:
         return None
+    run = partial(execute, scenario=scenario, options=options)
     # A load can leave a backlog.  Ten minutes to work it off may cost more than the run, so only a run that needs them gets them.
-    again = repeat_with_catch_up(run(schedule, scenario), partial(run, scenario=scenario), is_long=bool(record.loads))
+    again = repeat_with_catch_up(run(schedule), run, is_long=bool(record.loads))
     return again if again.failure is not None else None
 
 

@@ -18,6 +18,7 @@ from msgspec.structs import replace
 
 from ...properties._support.interruption import check_watcher
 from ...sim.base.marks import HELD, Mark, skip
+from ...sim.base.run_options import FULL, RunOptions
 from ...sim.record import HeldSteps, Record, SingleFault
 from ...sim.scenario import Scenario
 from ...sim.schedule import Schedule
@@ -49,6 +50,7 @@ def finish_run(
     rerun: Callable[[Schedule], Record],
     first_run_seed: int | None,
     refuse_fault_free: Callable[[], str] | None,
+    options: RunOptions = FULL,
 ) -> Record:
     """Return the run that decides a schedule.  Cost: usually no run.
 
@@ -61,6 +63,7 @@ def finish_run(
             would report as a crash, or with the doubts `nothing-ok` and `operation-never-ok`.
         refuse_fault_free: Returns the reason why the run must not be repeated without its faults, or "".  A search in which it refuses
             every such rerun gets the doubt `not-judged`.
+        options: The options of the run without faults.
 
     Raises:
         ScenarioError: The first run shows that an app cannot serve clients.
@@ -74,7 +77,7 @@ def finish_run(
         if reason := refuse_fault_free():
             return mark_fault_free(record, skip(reason, _REMEDY, warn_after=None))
         record = mark_fault_free(record, HELD)
-    return find_fault_free_failure(scenario, number, record) or record
+    return find_fault_free_failure(scenario, number, record, options) or record
 
 
 def mark_fault_free(record: Record, mark: Mark) -> Record:

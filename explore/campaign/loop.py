@@ -88,14 +88,14 @@ def search(
     search by returning True.  `execute` replaces `run`, for a caller that watches the runs.  `reference` is the name by which a saved
     schedule finds the scenario.  `mutant`, `budget` and `nemesis` are passed to `generate`.  With `defer`, the checks of each
     schedule's recovery share an allowance.  If a schedule spends it, `defer` is called in place of `each` (see `deferral.py`).  `watch`
-    takes a number and grants that allowance instead, as `Suspicions.watch` does.  `options` apply to the first run of each schedule.
+    takes a number and grants that allowance instead, as `Suspicions.watch` does.  `options` apply to each run that can decide a schedule.
 
     Raises:
         ScenarioError: An argument has no source, or the first run shows that an app cannot serve clients.
         RunAbandoned: A run was interrupted.  Like a `KeyboardInterrupt`, this carries the schedule for `find_unfinished`.
     """
     require_sources(scenario.mutant(mutant).operations())
-    rerun = execute or partial(run, scenario=scenario)
+    rerun = execute or partial(execute_schedule, scenario=scenario, options=options)
     with freeze_objects():
         for number in range(first, examples):
             if stop():
@@ -119,9 +119,11 @@ def search(
                         record = generated.find_run(schedule) or calibrate(scenario).run(schedule, number, may_cut=may_cut, options=options)
                     else:  # a script or a marked test draws its own schedules, and needs no calibration
                         record = execute_schedule(schedule, scenario, options)
-                    # The first run chooses its own order of calls, which could fail an app whose nemesis has to order them.
-                    first_run_seed = seed if nemeses and all(map(is_built_in, nemeses)) else None
-                    record = finish_run(record, scenario, number, rerun=rerun, first_run_seed=first_run_seed, refuse_fault_free=None)
+                    # The first run chooses its own order of calls, which could fail an app that a nemesis or a machine has to set up.
+                    first_run_seed = seed if nemeses and all(map(is_built_in, nemeses)) and options.watch is None else None
+                    record = finish_run(
+                        record, scenario, number, rerun=rerun, first_run_seed=first_run_seed, refuse_fault_free=None, options=options
+                    )
                     with pause_allowance():
                         record = pin_failure(record, scenario)
             except AllowanceSpent:

@@ -234,6 +234,7 @@ class Cluster:
         self._kp_graph: GrowingGraph | None = None
         self._kp_closed = False
         self._kp_is_read_only = False
+        self._kp_was_refused = False
         self._kp_is_joined = False
         self._kp_unreported = False
         """True if a method has raised a violation, which the script may have caught and ignored."""
@@ -782,15 +783,22 @@ class Cluster:
 
     @contextmanager
     def _kp_read_only(self) -> Iterator[None]:
-        """Make each action in the block raise `ReadOnlyAction`."""
+        """Make each action in the block raise `ReadOnlyAction`.  Raise it again at the end, because a bare `except` may have caught it."""
         self._kp_is_read_only = True
+        self._kp_was_refused = False
         try:
             yield
+        except BaseException as error:
+            if not self._kp_was_refused or not is_failure(error):
+                raise
         finally:
             self._kp_is_read_only = False
+        if self._kp_was_refused:
+            raise ReadOnlyAction
 
     def _kp_ensure_open(self) -> None:
         if self._kp_is_read_only:
+            self._kp_was_refused = True
             raise ReadOnlyAction
         if self._kp_closed:
             if self._kp_unreported:

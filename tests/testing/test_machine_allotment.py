@@ -6,11 +6,11 @@ from contextlib import suppress
 
 import pytest
 import trio
-from hypothesis import Phase, settings
+from hypothesis import Phase, assume, settings
 from hypothesis.stateful import Bundle, initialize, invariant, rule
 from small_systems import Correct
 
-from killpoint import ClusterMachine, Scenario, ScenarioError, Unknown, faults, operation
+from killpoint import ClusterMachine, Scenario, ScenarioError, Unknown, faults, operation, unique
 from killpoint.explore.campaign import search
 from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.sim.session import Session
@@ -141,6 +141,88 @@ def test_an_invariant_that_makes_calls_is_checked_in_those_schedules_too():
 
     with pytest.raises(pytest.fail.Exception, match="it has read"):
         explore(Calling, 8, nemesis="single-faults")
+
+
+def read_or(cluster, default):
+    try:
+        return cluster.call("read")
+    except:  # noqa: E722  # as users write it
+        return default
+
+
+def test_a_bare_except_does_not_hide_an_invariant_from_those_schedules():
+    class Catching(Plain):
+        @invariant()
+        def never_reads(self):
+            assert read_or(self.cluster, "nothing") == "nothing", "it has read"
+
+    with pytest.raises(AssertionError, match="it has read"):
+        explore(Catching, 2, nemesis="single-faults")
+
+
+def test_a_refused_call_does_not_fail_an_invariant_with_a_bare_except():
+    class Catching(Plain):
+        @invariant()
+        def reads_at_first(self):
+            if not self.cluster.history.operations:
+                assert read_or(self.cluster, "nothing") != "nothing"
+
+    explore(Catching, 2, nemesis="single-faults")
+
+
+def test_a_schedule_that_assume_rejects_gives_way_to_another_run(records):
+    class Choosy(Plain):
+        @invariant()
+        def has_few_calls(self):
+            assume(len(self.cluster.history.operations) < 2)
+
+    explore(Choosy, 2)
+    assert len(records) == 2
+
+
+def make_resetting(*, has_bug):
+    """Return a machine whose `__init__` empties a store outside the hosts."""
+    store = set()
+
+    async def serve(host):
+        while True:
+            message = await host.receive()
+            assert message.body not in store, "an earlier run has left this key"
+            store.add(message.body)
+            if has_bug and len(store) == 2:
+                raise RuntimeError("the second key")
+            message.reply(None)
+
+    class Keys(Scenario):
+        hosts = {"db": serve}
+        tolerates = 1
+        faults = faults.pauses()
+        message_noise = ()
+        waive = ["shared-state"]
+
+        @operation(key=unique)
+        async def put(self, client, key):
+            await client.request("db", key, timeout=1.0)
+
+    class Resetting(ClusterMachine):
+        scenario = Keys
+
+        def __init__(self):
+            super().__init__()
+            store.clear()
+
+    return Resetting
+
+
+def test_a_rerun_without_faults_gets_a_new_machine():
+    explore(make_resetting(has_bug=False), 2, nemesis="single-faults")
+
+
+def test_a_failure_keeps_the_machine_that_resets_its_state():
+    kind = make_resetting(has_bug=True)
+    with pytest.raises(PropertyFailedError, match="the second key"):
+        explore(kind, 2, nemesis="poisson")
+    assert kind.failing.schedule.machine is not None
 
 
 async def tired(host, *, answers):

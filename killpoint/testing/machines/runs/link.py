@@ -61,7 +61,7 @@ class Link(Protocol):
     """A running test.
 
     Attributes:
-        plan: The plan of the batch's only run, or None if Hypothesis draws the plans.
+        plan: The plan of the current example, or None if Hypothesis draws it.
         number: The position of the current run in the search.  Hypothesis's first example has -1, because it is nearly empty.
         given: The schedule to follow in place of the plan's.
         fault_free: A schedule without faults that the test must still let the machine follow.

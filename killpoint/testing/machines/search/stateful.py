@@ -62,8 +62,8 @@ __tracebackhide__ = True  # pytest shows the user's frames only
 BATCH = 9
 """From its tenth example on, Hypothesis mutates earlier ones.  About one in six of those repeats a run, and runs are expensive."""
 
-_GUIDED_EXAMPLES = 10
-"""The most examples of a batch that get its aimed fault.  The fault itself may be the reason why `assume` rejects them."""
+_PLANNED_EXAMPLES = 10
+"""The most examples of a batch that get its schedule or its aimed fault.  That may be the very reason why `assume` rejects them."""
 
 TARGETED_BATCH = 100
 """`hypothesis.target` works by mutation, so a machine that calls it gets larger batches."""
@@ -77,7 +77,7 @@ class MachineRun:
     progress: Progress | None = None
     seed: int = 0
     batch: int = 0
-    plan: RunPlan | None = None
+    batch_plan: RunPlan | None = None
     counted: int = 0
     """The number of next runs that were counted before their batch was deferred."""
     number: int = -1
@@ -89,13 +89,16 @@ class MachineRun:
     guide: AimedSteps | None = None
     survey: Survey | None = None
     is_unrepeatable: bool = False
-    _is_guided: dict[int, bool] = field(default_factory=dict)
+    plan: RunPlan | None = None
+    _is_planned: dict[int, bool] = field(default_factory=dict)
     """The decision for each example by its digits.  Hypothesis calls a test flaky unless equal choices have equal effects."""
 
     def begin_example(self, digits: int) -> None:
-        """Give an example its guide, if the batch aims a fault."""
-        is_guided = self._is_guided.setdefault(digits, len(self._is_guided) < _GUIDED_EXAMPLES and not self.is_unrepeatable)
-        self.guide = self.make_guide(digits) if self.make_guide is not None and is_guided else None
+        """Give an example the batch's schedule or its guide, unless too many have been rejected."""
+        is_planned = self._is_planned.setdefault(digits, len(self._is_planned) < _PLANNED_EXAMPLES and not self.is_unrepeatable)
+        self.guide = self.make_guide(digits) if self.make_guide is not None and is_planned else None
+        if not is_planned and self.plan is not None and self.plan.follows:
+            self.plan = None
 
     def stop_repeating(self, check: str) -> None:
         """Give no further example a guide, because a check has failed in steps that have passed before."""
@@ -111,6 +114,7 @@ class MachineRun:
     def make_machine(self) -> MachineCore:
         """Return the machine of the next example.  An example that is rejected at once gets none."""
         renew_allowance()
+        self.plan = self.batch_plan
         self.source.kind._kp_begin_example(self)
         with pause_allowance():
             machine = self.source.make_machine()
@@ -198,7 +202,7 @@ def _plan_batch(progress: Progress, allotment: Allotment | None, done: int, numb
     return Batch(done, 1, number, turn.plan, turn.attempt)
 
 
-def _run_batch(allotment: Allotment | None, batch: Batch, progress: Progress) -> FailedRun | Record | None:
+def _run_batch(allotment: Allotment | None, batch: Batch, progress: Progress) -> FailedRun | None:
     """Run and count a batch, and keep its result.  Return its failure."""
     config = progress.config
     progress.batch_end = batch.done + batch.size
@@ -218,7 +222,7 @@ def _prepare_guide(config: Config, batch: Batch, attempt: Attempt, allotment: Al
     return partial(AimedSteps, attempt, fault, allotment.between, steps)
 
 
-def _run_examples(state: MachineRun, batch: Batch, progress: Progress) -> FailedRun | Record | None:
+def _run_examples(state: MachineRun, batch: Batch, progress: Progress) -> FailedRun | None:
     config, plan = progress.config, batch.plan
     watch = partial(progress.suspicions.watch, batch.done, is_last=batch.is_deferred)
     if plan is not None and plan.is_alone and only_watches(config.source.kind):
@@ -244,7 +248,7 @@ def _build_batch(state: MachineRun, config: Config, size: int, seed: int) -> Cal
         skipped.add(Phase.reuse)
     database = None if config.database is None or state.progress is None else CheckedDatabase(config.database)
     chosen = _settings(config, skipped, max_examples=size, database=database)
-    plan = state.plan
+    plan = state.batch_plan
     if plan is not None and plan.steps is not None and (plan.is_alone or config.max_actions is None):
         chosen = settings(chosen, stateful_step_count=min(plan.steps, chosen.stateful_step_count))
     return state.build_test(chosen, seed)

@@ -105,7 +105,7 @@ def _refuse_draw(_strategy: object) -> None:
 
 def run_watched(
     progress: Progress, number: int, *, defer: Callable[[], None], watch: Callable[[], AbstractContextManager[None]]
-) -> FailedRun | Record | None:
+) -> FailedRun | None:
     """Run and count schedule `number` of `explore`, and return its failure.
 
     Raises:
@@ -141,11 +141,15 @@ def run_watched(
     options = RunOptions(watch=create_watcher)
     try:
         numbers = range(number, number + 1)
-        return run_numbered(kind, progress, numbers, defer=defer_undecided, watch=lambda _number: watch(), options=options, finish=finish)
+        found = run_numbered(kind, progress, numbers, defer=defer_undecided, watch=lambda _number: watch(), options=options, finish=finish)
     except FailedRun as failed:
         failed.record = replace(failed.record, nemeses=nemeses)
         progress.add(failed.record)
         return failed
+    if found is None:
+        return None
+    # The run may depend on state that the machine's `__init__` resets.  `FailedRun` finds out whether the shrinker needs the machine.
+    return FailedRun(kind, found, found.schedule.replace(machine=source.register(WHOLE_MACHINE)), None, "")
 
 
 def _count_checks(machine: MachineCore, progress: Progress) -> None:
