@@ -42,7 +42,7 @@ from .longest_prefix import find_longest_prefix
 from .online import ALIVE, OnlineLinearization, WitnessStatus
 from .plain_check import analyse_plain, replay_orders
 from .plain_faults import check_shared_data
-from .plain_refusals import describe_unchecked, find_refusal_doubt, learn_refusals, list_unchecked
+from .plain_refusals import describe_unchecked, find_refusal_doubt, learn_refusals, list_unchecked, name_lost_refusal
 from .search import CacheLimit, LinearizationSearch
 from .search_progress import SearchProgress, suggest_search_hints
 from .segments import SegmentChecker
@@ -429,12 +429,16 @@ class Linearizable:
         if isinstance(model, PlainModel):
             model = learn_refusals(model, operations)
         analysis = _analyse_either(model, operations, self.budget, expired, fast=fast)
+
+        def is_valid(specification: Specification, others: Sequence[Operation], budget: int | None = self.budget) -> bool:
+            return _analyse_either(specification, others, budget, expired, fast=fast).status is Status.VALID
+
         if analysis.status is Status.VALID:
             if not operations:
                 return Verdict(self.name, Status.VALID, "there are no operations to explain")
             how = f" (decided {analysis.method})" if analysis.method else ""
             if isinstance(model, PlainModel):
-                if doubt := find_refusal_doubt(model, operations):
+                if doubt := find_refusal_doubt(model, operations, is_valid):
                     return Verdict(self.name, Status.UNKNOWN, doubt)
                 how += describe_unchecked(model, operations)
             return Verdict(self.name, Status.VALID, f"{EXPLAINED}{how}")
@@ -455,12 +459,9 @@ class Linearizable:
             stop.heard = True
             return self._kp_brief_verdict(replace(analysis, stuck=analysis.deepest.stuck, reason=str(stop)))
 
-        def is_linearizable(others: Sequence[Operation]) -> bool:
-            return _analyse_either(model, others, EXPLAINING, expired, fast=fast).status is Status.VALID
-
         hint = ""
         with keep_violation():
-            hint = false_failure_hint(given, operations, is_linearizable)
+            hint = false_failure_hint(given, operations, partial(is_valid, model, budget=EXPLAINING))
         lines = explanation.lines
         if isinstance(given, PlainModel):
             lines += tuple(given.explain(analysis.deepest.state, call_of(analysis.deepest.stuck)))
@@ -577,7 +578,7 @@ class _OnlineMonitor(BatchMonitor):
 
     def _confirm_witness(self, model: PlainModel) -> bool:
         """Return True if a new instance accepts the witness, and no failure casts a doubt on it."""
-        if list_unchecked(model, self._completed.values()) or find_refusal_doubt(model, self._completed.values()):
+        if list_unchecked(model, self._completed.values()) or name_lost_refusal(model, self._completed.values()):
             return False
         try:
             is_accepted = replay_orders(model, self._witness.list_orders())

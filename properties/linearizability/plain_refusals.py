@@ -3,32 +3,48 @@
 A failure is a refusal if its error begins with the name of an exception that the class raises.  Running the history's calls shows most of
 them.  The class's text shows those that only another history would cause, such as `Full` in a short one.
 
-Any other failure is dropped, which is right only if a fault caused it.  So a pass is `unknown` unless the error reads like a fault.
+Any other failure is dropped, which is right only if a fault caused it.  It is a **suspect** if its error names an exception, and either:
+
+- the code that the class uses has that exception, as `queue` has `Full`, or
+- the call's method has a refusal that no failure names, so the system may have another name for it.
+
+A pass is `unknown` unless it still holds when the class must refuse the suspects too.  The meaning of an error's words is never guessed.
 """
 
 from __future__ import annotations
 
+import builtins
 import re
-from collections.abc import Iterable, Sequence
+from collections import defaultdict
+from collections.abc import Callable, Collection, Iterable, Sequence
+from contextlib import suppress
+
+from msgspec.structs import replace
 
 from ..history import FAIL, INFO, Complete, Operation, render
-from ..models.plain.calls import list_refusal_names, name_error, read_error
+from ..models.plain.calls import ANY_REFUSAL, list_refusal_names, name_error, read_error
 from ..models.plain.model import Mode, PlainModel
+from ..models.plain.references import list_named_errors
+from ..specification import SpecificationError
 from .plain_faults import run_call
 
-__all__ = ["describe_unchecked", "find_refusal_doubt", "learn_refusals", "list_unchecked"]
+__all__ = ["describe_unchecked", "find_refusal_doubt", "learn_refusals", "list_unchecked", "name_lost_refusal"]
 
-_FAULT = re.compile(
-    r"""^\W*(fail(ed|ure)?|error|unknown|cancell?ed|abort(ed)?)?\W*$ | ^\W*(Failed|OSError|IOError|(http\w*\W*)?(429|5\d\d))\b
-    | time.?d?.?out | too.?slow | deadline | cancell?ed.?error | interrupt | retry | try.?again | errno | \bEOF | \bssl | dns | gaierror
-    | connect | conn.?(refused|reset|closed) | network | socket | transport | unreachable | no.?route | partition | gateway
-    | (broken|closed).?(pipe|resource) | (protocol|read|write|operational).?error | incomplete.?read
-    | \b(down|busy|unavailable)\b | (host|node|server|service|cluster|temporar\w+).?(down|busy|error|unavailable) | not.?ready | loading
-    | overload | throttl | too.?many.?requests | leader | primary | quorum | read.?only | crash | shutdown | restart | no.?space | disk
-    | deadlock | serializ | roll(ed)?.?back""",
-    re.IGNORECASE | re.VERBOSE,
+_EXCEPTION = re.compile(r"\W*(?:class ')?(?:\w+\.)*[A-Z]\w*[a-z]\w*(?:$|[:('])")
+"""An error in the form in which an exception is stored, such as `Gone`, `Gone: 7` or `shop.Gone(7)`.  Free text has another form."""
+
+_FAULTS = frozenset(
+    {
+        *(name for name, kind in vars(builtins).items() if isinstance(kind, type) and issubclass(kind, ConnectionError)),
+        *("Failed", "OSError", "EOFError", "URLError", "RemoteDisconnected", "IncompleteRead", "IncompleteReadError", "SSLError"),
+        *("Cancelled", "CancelledError", "TooSlowError", "BrokenResourceError", "ClosedResourceError", "EndOfStream"),  # event loops
+        *("ConnectError", "ReadError", "WriteError", "NetworkError", "TransportError", "RemoteProtocolError"),  # httpx
+        *("ClientConnectionError", "ClientConnectorError", "ClientOSError", "ServerDisconnectedError"),  # aiohttp
+        *("MaxRetryError", "NewConnectionError", "ProtocolError"),  # urllib3
+        *("OperationalError", "InterfaceError"),  # PEP 249
+    }
 )
-"""An error that names no cause, or one of the network, a host or a disk.  It is a guess, so it only spares a history the doubt."""
+"""The exceptions with which Python and common clients report a fault.  All their timeouts have `Timeout` in their names."""
 
 
 def list_unchecked(model: PlainModel, endings: Iterable[Operation | Complete]) -> list[Operation | Complete]:
@@ -39,46 +55,84 @@ def list_unchecked(model: PlainModel, endings: Iterable[Operation | Complete]) -
 
 
 def learn_refusals(model: PlainModel, operations: Sequence[Operation]) -> PlainModel:
-    """Return the model with the recorded errors that its class raises for these calls.  Cost: up to two runs for each call."""
+    """Return the model with the recorded errors that its class raises for these calls.  Cost: that of `_observe_errors`."""
     if model.declared is not None:
         return model
     wanted = {name for one in operations if not one.ok and (name := name_error(one))} - model.runner.references.errors
     if not wanted:
         return model
-    raised = set(model.raised)
+    seen = {name for kinds in _observe_errors(model, operations).values() for kind in kinds for name in list_refusal_names(kind)}
+    return PlainModel(model.kind, model.per, raised={*model.raised, *(wanted & seen)})
+
+
+def _observe_errors(model: PlainModel, operations: Sequence[Operation]) -> dict[str, set[type]]:
+    """Return the exceptions that each method raises for these calls.  Cost: one run for each call, and two more for each failure."""
     model = model.start(Mode.VIEW)
+    raised: dict[str, set[type]] = defaultdict(set)
     instance = model.runner.create()
     with model.runner.references.note_changes():
         for operation in operations:
-            # A store that has lost a key refuses as a new instance does.
-            for each in (instance, model.runner.create()) if name_error(operation) in wanted - raised else (instance,):
-                error = run_call(model, each, operation).error
+            targets = [instance]
+            if not operation.ok and name_error(operation):
+                # A store that has lost a key refuses as a new instance does.  One that has repeated a call refuses as its second run does.
+                targets += [model.runner.create()] * 2
+            for target in targets:
+                error = run_call(model, target, operation).error
                 if isinstance(error, Exception):
-                    raised |= wanted.intersection(list_refusal_names(type(error)))
-    return PlainModel(model.kind, model.per, raised=raised)
+                    raised[operation.function].add(type(error))
+    return raised
 
 
-def find_refusal_doubt(model: PlainModel, endings: Iterable[Operation | Complete]) -> str:
-    """Return why a recorded history must not pass although an order explains it, or an empty string."""
+def name_lost_refusal(model: PlainModel, endings: Iterable[Operation | Complete]) -> str | None:
+    """Return the name of an exception of the model that a recorded history has as an unknown outcome, or None."""
     if model.declared is not None:
+        return None
+    names = (name_error(one) for one in endings if one.outcome is INFO)
+    return next((name for name in names if name != "TimeoutError" and name in model.runner.methods.errors), None)
+
+
+def find_refusal_doubt(
+    model: PlainModel, operations: Sequence[Operation], is_valid: Callable[[PlainModel, Sequence[Operation]], bool]
+) -> str:
+    """Return why a recorded history must not pass although an order explains it, or an empty string.  Suspects cost a second check."""
+    if name := name_lost_refusal(model, operations):
+        problem = f"{name} was not checked as a refusal, because it was recorded as an unknown outcome"
+        return f"{problem}: record it as a failure, as with attempt.fail(error)"
+    reachable = model.runner.references.reachable
+    candidates = [one for one in operations if list_unchecked(model, [one]) and _may_be_refusal(one, reachable)]
+    if not candidates:
         return ""
-    for one in endings:
-        name = name_error(one) if one.outcome in (FAIL, INFO) else None
-        if one.outcome is INFO and name != "TimeoutError" and name in model.runner.methods.errors:
-            problem = f"{name} was not checked as a refusal, because it was recorded as an unknown outcome"
-            return f"{problem}: record it as a failure, as with attempt.fail(error)"
-        if one.outcome is FAIL and name not in model.runner.methods.errors and not _is_fault(one):
-            problem = f"the failure {render(read_error(one))} was not checked, because {model.name} was not seen to raise {name}"
-            refusal = "if it is a refusal, raise an exception of that name in the model's own file"
-            return f"{problem}: {refusal}; if a fault caused it, begin its error with `Failed: `"
-    return ""
+    raised = _observe_errors(model, operations)
+    recorded = {name_error(one) for one in operations if one.outcome is FAIL}
+    unnamed = set()
+    for function in {one.function for one in candidates}:
+        refusals = map(list_refusal_names, raised[function] | list_named_errors(model.kind, function))
+        if any(names and recorded.isdisjoint(names) for names in refusals):
+            unnamed.add(function)
+    suspects = [one for one in candidates if one.function in unnamed or name_error(one) in reachable]
+    if not suspects:
+        return ""
+    seen = {kind.__name__ for kinds in raised.values() for kind in kinds}
+    refusing = PlainModel(model.kind, model.per, raised={*model.raised, *seen, *reachable, ANY_REFUSAL})
+    renamed = {one.id: replace(one, error=ANY_REFUSAL) for one in suspects if name_error(one) not in reachable}
+    with suppress(SpecificationError):  # the class need not be fit to refuse with those exceptions
+        if is_valid(refusing, [renamed.get(one.id, one) for one in operations]):
+            return ""
+    names = " or ".join(sorted({str(name_error(one)) for one in suspects}))
+    problem = f"a failure with {names} may be a wrong refusal, and was not checked, because {model.name} was not seen to raise it"
+    refusal = "if it is a refusal, raise an exception of that name in the model's own file"
+    return f"{problem}: {refusal}; if a fault caused it, begin its error with `Failed: `"
+
+
+def _may_be_refusal(failure: Operation, known: Collection[str]) -> bool:
+    """Return True if the error names an exception that is not known as a fault."""
+    name = name_error(failure) or ""
+    if name in _FAULTS or "Timeout" in name:
+        return False
+    return name in known or _EXCEPTION.match(read_error(failure)) is not None
 
 
 def describe_unchecked(model: PlainModel, operations: Sequence[Operation]) -> str:
-    """Return a remark on the failures that a valid verdict has taken for faults, or an empty string."""
+    """Return a remark on the failures that a valid verdict has dropped, or an empty string."""
     errors = [one.error for one in list_unchecked(model, operations)]
     return f"; failures such as {render(errors[0])} were not checked, because {model.name} raises no such exception" if errors else ""
-
-
-def _is_fault(ending: Operation | Complete) -> bool:
-    return _FAULT.search(read_error(ending)) is not None

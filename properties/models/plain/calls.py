@@ -18,9 +18,12 @@ from msgspec.structs import replace
 from ...history import FAIL, Complete, Operation, Value, render
 from ...specification import SpecificationError, UnknownFunctionError
 
-__all__ = ["Declaration", "Methods", "list_refusal_names", "list_subclasses", "locate", "name_error", "read_error"]
+__all__ = ["ANY_REFUSAL", "Declaration", "Methods", "list_refusal_names", "list_subclasses", "locate", "name_error", "read_error"]
 
 _Ending = TypeVar("_Ending", Operation, Complete)
+
+ANY_REFUSAL = "any-refusal"
+"""The error of a failure that each refusal of the model fits.  No class can have this name."""
 
 _ERROR_NAME = re.compile(r"\W*(?:class ')?(?:\w+[./])*([\w-]+)")
 """The leading name of `Full: no`, `Full 2 letters`, `mail.Full(2)` or `('Full', 2)`, which is EDN's `[:Full 2]`."""
@@ -163,7 +166,7 @@ class Methods:
         declaration = (self._declared or {}).get(function)
         declared = list_subclasses(declaration.raises if declaration else ())
         same = [type(error), *(kind for kind in declared if kind.__name__ == type(error).__name__)]
-        return any(kind.__name__ == name for kind in list_subclasses(same))
+        return name == ANY_REFUSAL or any(kind.__name__ == name for kind in list_subclasses(same))
 
 
 def _read_mapping(argument: Value) -> dict[str, Value] | None:

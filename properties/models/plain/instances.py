@@ -14,6 +14,7 @@ from collections import Counter, defaultdict, deque
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sized
 from enum import Enum
 from functools import lru_cache
+from io import BytesIO
 from itertools import count
 from types import BuiltinFunctionType, CodeType, FunctionType, ModuleType
 from typing import Any
@@ -160,7 +161,7 @@ class InstanceCopier:
             return new
         if self._shares:
             return value
-        if hasattr(kind, "__del__"):
+        if isinstance(getattr(kind, "__del__", None), FunctionType):
             raise copy.Error("an unfinished copy would be finalized")
         if kind is count:  # it cannot be copied from Python 3.14 on
             return self._memo.setdefault(id(value), count(*map(int, re.findall(r"[^(, ]+(?=[,)])", repr(value)))))
@@ -229,8 +230,8 @@ class Fingerprinter:
         if self._names_types and isinstance(value, type | Enum):
             return repr(value)
         if kind is not tuple and kind is not frozenset:
-            if _is_shared(kind) and _is_constant(value):
-                return (value.__code__, *filter(is_value, _list_captured(value))) if kind is FunctionType else value
+            if _is_shared(kind) and kind is not FunctionType and _is_constant(value):
+                return value
             if id(value) in self._seen:
                 return id, self._seen[id(value)][0]
             self._seen[id(value)] = path, value  # the reference keeps the id from being reused
@@ -283,6 +284,8 @@ def _take_apart(value: Any) -> object:
         return [value.__name__, getattr(value, "__code__", None), *_list_captured(value)]
     if kind is count:
         return repr(value)
+    if kind is BytesIO:  # pickling returns its own buffer, which keeps its hash when it is overwritten
+        return [bytes(value.getbuffer()), value.tell()]
     if kind.__module__ == "_thread" and repr(value).startswith("<unlocked "):  # a free lock has no state
         return None
     reduced = copyreg.dispatch_table[kind](value) if kind in copyreg.dispatch_table else value.__reduce_ex__(4)

@@ -13,13 +13,13 @@ from copy import copy
 from enum import Enum
 from functools import lru_cache
 from types import CodeType, FunctionType, ModuleType
-from typing import Any
+from typing import Any, TypeGuard
 from weakref import WeakKeyDictionary
 
 from ...values.kinds import SCALARS
 from .calls import list_refusal_names
 
-__all__ = ["References", "is_installed", "is_standard"]
+__all__ = ["References", "is_installed", "is_standard", "list_named_errors"]
 
 _CHANGED: WeakKeyDictionary[type, dict[str, tuple[Any, Any]]] = WeakKeyDictionary()
 """By class and name, each shared container that a method has changed, with its first items.  A change outlasts its check."""
@@ -37,16 +37,28 @@ def is_installed(value: type | FunctionType) -> bool:
     return is_standard(path) or "-packages" in path or str(value.__module__).startswith("killpoint.")
 
 
+def list_named_errors(kind: type, function: str) -> set[type]:
+    """Return the exception classes that the text of one method names."""
+    method = inspect.unwrap(getattr(kind, function, None))  # type: ignore[arg-type]
+    return {value for _, value in _list_variables(method) if _is_error(value)} if isinstance(method, FunctionType) else set()
+
+
+def _is_error(value: object) -> TypeGuard[type]:
+    return isinstance(value, type) and issubclass(value, BaseException)
+
+
 class References:
     """The objects that a class names in its body and its methods, or in the user's functions and classes that they use.
 
     Attributes:
         errors: The names of the exception classes that the modules of the class name, and of the subclasses of the user's.
+        reachable: The names of the exception classes that other code may raise when the class uses it.
         changed: The shared containers that a method has changed.  A cache is harmless, so they only aim `check_repeatable`.
     """
 
     def __init__(self, kind: type) -> None:
         self.errors: set[str] = set()
+        self.reachable = {"KeyError", "IndexError", "ValueError"}  # those of the built-in containers
         self.changed = _CHANGED.setdefault(kind, {})
         self._modules = {base.__module__ for base in kind.__mro__ if not is_standard(_find_file(base))}
         self._visited: dict[int, object] = {}
@@ -59,9 +71,8 @@ class References:
         value = value.fget if isinstance(value, property) else value
         if type(value) in SCALARS or id(value) in self._visited:
             return
-        if isinstance(value, type) and issubclass(value, BaseException):
-            if is_own:
-                self.errors.update(list_refusal_names(value))
+        if _is_error(value):
+            (self.errors if is_own else self.reachable).update(list_refusal_names(value))
             return
         self._visited[id(value)] = value
         value = inspect.unwrap(value) if isinstance(value, FunctionType) else value
@@ -70,6 +81,8 @@ class References:
             if is_own or not is_installed(value):
                 for inner in _list_attributes(value) if isinstance(value, type) else _list_variables(value):
                     self._visit(*inner, is_own=is_own)
+            elif value.__module__ != "builtins" and (library := sys.modules.get(value.__module__)):
+                self.reachable.update(name for name, item in list(vars(library).items()) if _is_error(item))
         elif isinstance(value, dict | list | set | deque):
             self._shared[name] = value
             for place, item in enumerate(list(value.values() if isinstance(value, dict) else value)):

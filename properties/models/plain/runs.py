@@ -2,7 +2,8 @@
 
 Every run is checked for a change before a refusal.  An **audit** also watches the calls of clocks and random sources, repeats the run
 with its sets reversed, and compares a copy's answer with that of a replayed state.  The first runs of each method are audited, then a
-sample, and all runs on copies that confirm a violation.  After many calls, only some audits replay.
+sample, and all runs on copies that confirm a violation.  After many calls, only some audits replay.  All of them do once a copy has
+differed from its original, or a method has used an object's address.
 """
 
 from __future__ import annotations
@@ -129,7 +130,7 @@ class Runner:
         self._requests: Counter[str] = Counter()
         self._first_answers: list[tuple[Snapshot, Request, Bindings, set[Hashable]]] = []
         self._spare: tuple[Hashable, Any] | None = None
-        self._refusals_add_defaults = False
+        self._refusals_add_defaults = self._doubts_copies = False
         self.references = References(kind)
         self.copies = shortcut is Shortcut.COPY
         self.count = self.copied = self._restored_items = self._replay_credit = 0
@@ -139,7 +140,7 @@ class Runner:
             raise SpecificationError(f"{kind.__name__}() calls {watch.impure}, so it does not always start in the same state")
         self.methods = Methods(instance, declared, self.references.errors)
         self.initial = Snapshot(instance, None)
-        self.initial.instance = self.restore(self.initial, {})
+        self.restore(self.initial, {})  # this shows whether copying works
         self.release([self.initial], None)
 
     def create(self, watch: CallWatch | None = None) -> Any:
@@ -238,6 +239,8 @@ class Runner:
         if not (audits or (self._is_careful and self.copies) or number <= FIRST_AUDITS or number % AUDIT_INTERVAL == 0):
             return run_paths(replacements)
         with self.references.note_changes():
+            if self._is_careful and self.copies:
+                snapshot.describe(is_ordered=True)  # before a run can change it through data that the copy shares
             runs = run_paths(replacements, watch := CallWatch())
             if watch.impure:
                 problem = f"calls {watch.impure}, which is not repeatable: {_CHOICE_ADVICE}.  A model has no clock"
@@ -253,7 +256,9 @@ class Runner:
                     raise DivergenceError(f"{self._format_call(request)} has given two answers in one state")
             self._replay_credit += _REPLAYED_PER_AUDIT
             depth = snapshot.step.depth if snapshot.step else 0
-            is_replayed = self.copies and (audits or depth <= max(self._replay_credit, _ALWAYS_REPLAYED))
+            if self._is_careful and self.copies and not self._doubts_copies:
+                self._doubts_copies = watch.has_used_address or not self._is_copied_exactly(snapshot)
+            is_replayed = self.copies and (audits or self._doubts_copies or depth <= max(self._replay_credit, _ALWAYS_REPLAYED))
             if is_replayed:
                 self._replay_credit = max(self._replay_credit - depth, 0)
                 if not self._is_repeated(snapshot, request, bound, answers):
@@ -261,6 +266,10 @@ class Runner:
             if number <= FIRST_AUDITS and (is_replayed or not self.copies):
                 self._first_answers.append((snapshot, request, bound, answers))
         return runs
+
+    def _is_copied_exactly(self, snapshot: Snapshot) -> bool:
+        """Return True if a copy has the snapshot's first fingerprint.  It has not if it refers to its original, or a run has changed that."""
+        return find_form(self.restore(snapshot, {}), is_ordered=True) == snapshot.describe(is_ordered=True)
 
     def _is_repeated(self, snapshot: Snapshot, request: Request, bound: Bindings, answers: set[Hashable]) -> bool:
         """Return True if a replayed state gives the same answers, or the bindings do not fit its calls."""

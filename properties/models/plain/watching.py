@@ -34,15 +34,18 @@ _LOOP_CLOCKS = {("trio", "current_time"), ("anyio", "current_time"), ("killpoint
 
 
 class CallWatch:
-    """A profile function that notes the first call of a clock or a random source, and the line of the last return."""
+    """A profile function that notes the first call of a clock or a random source, any call of `id`, and the line of the last return."""
 
     def __init__(self) -> None:
         self.impure = self.returned = ""
+        self.has_used_address = False
 
     def __call__(self, frame: FrameType, event: str, function: Any) -> None:
         """Note one event of `sys.setprofile`."""
         if event == "return" and _is_users(frame):
             self.returned = _locate_frame(frame, frame.f_lineno)
+        elif event == "c_call" and function.__name__ == "id" and _is_users(frame):
+            self.has_used_address = True
         elif event == "c_call" and _is_impure(function, frame):
             self._note_impure(function.__name__, frame)
         elif event == "call" and (_find_package(frame), frame.f_code.co_name) in _LOOP_CLOCKS:

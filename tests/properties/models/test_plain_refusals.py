@@ -3,7 +3,7 @@
 import queue
 
 import pytest
-from test_plain_classes import BOOK, Rooms, judge, record
+from test_plain_classes import BOOK, Rooms, Taken, judge, record
 from test_plain_replays import judge_both, overlap
 
 import killpoint
@@ -56,7 +56,7 @@ def test_the_leading_name_of_an_error_decides(error):
     assert [judge_both(Rooms, fail("book", (room, "bob"), error, BOOK)) for room in (1, 2)] == ["valid", "invalid"]
 
 
-@pytest.mark.parametrize("error", ["Occupied", "TakenAway: 1", "KeyError: 1", "room is taken", "RoomUnavailable", "409"])
+@pytest.mark.parametrize("error", ["Occupied", "TakenAway: 1", "KeyError: 1", "RoomUnavailable", "hotel.NoDisk(2)", "('Occupied', 2)"])
 def test_a_failure_that_may_be_a_refusal_makes_a_pass_unknown(error):
     history = fail("book", (2, "bob"), error, BOOK)
     assert judge_both(Rooms, history) == "unknown"
@@ -64,9 +64,41 @@ def test_a_failure_that_may_be_a_refusal_makes_a_pass_unknown(error):
     assert judge_both(Rooms, fail("book", (2, "bob"), error, BOOK, BOOK)) == "invalid"
 
 
-@pytest.mark.parametrize("error", [None, "failed", "Failed: anything", "TimeoutError", "timed-out", "no-leader", "503 Service Unavailable"])
-def test_a_failure_that_a_fault_caused_is_dropped(error):
+@pytest.mark.parametrize("error", [None, "Failed: anything", "ReadTimeout", "ConnectError: no", "no-leader", "503", "Node is rebooting"])
+def test_a_fault_or_free_text_is_dropped(error):
     assert judge_both(Rooms, fail("book", (2, "bob"), error, BOOK)) == "valid"
+
+
+@pytest.mark.parametrize(("place", "status"), [(1, "unknown"), (2, "valid")])
+def test_a_refusal_under_another_name_passes_only_where_the_model_refuses(place, status):
+    assert judge_both(Shelf, fail("get", place, "NotFound", PUT)) == status
+
+
+def test_a_failure_is_no_refusal_if_the_method_has_none_to_spare():
+    assert judge_both(Rooms, fail("guest", 1, "Resigned", BOOK)) == "valid"
+    assert judge_both(Rooms, fail("book", (2, "bob"), "Resigned", BOOK, ("book", (1, "bob"), Taken))) == "valid"
+
+
+def test_a_refusal_of_a_library_casts_a_doubt_although_the_history_is_too_short_for_it():
+    class Tray:
+        def __init__(self):
+            self.items = queue.Queue(9)
+
+        def put(self, item):
+            self.items.put_nowait(item)
+
+    assert [judge_both(Tray, fail("put", 2, error, PUT)) for error in ("Full", "Full 2", "Resigned")] == ["unknown", "unknown", "valid"]
+
+
+def test_an_exception_counts_that_only_a_repeated_call_causes():
+    class Names:
+        def __init__(self):
+            self.free = {"ann"}
+
+        def claim(self, name):
+            self.free.remove(name)
+
+    assert judge_both(Names, fail("claim", "ann", "KeyError: 'ann'")) == "invalid"
 
 
 @pytest.mark.medium

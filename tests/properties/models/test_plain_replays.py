@@ -3,6 +3,7 @@
 import copy
 import enum
 import functools
+import io
 import itertools
 import queue
 import sqlite3
@@ -154,6 +155,48 @@ def test_a_wrong_copy_decides_nothing_after_the_first_runs(answer, status):
 
 def test_a_wrong_copy_is_noticed_in_an_order_that_is_not_reported():
     assert judge_both(Tally, overlap(("put", 1, None), ("put", 2, None), ("read", "a", 1))) == "valid"
+
+
+class Addressed:
+    def __init__(self):
+        self.owner, self.totals = SimpleNamespace(), {}
+
+    def put(self, total):
+        if total:
+            self.totals[id(self.owner)] = total
+
+    def read(self, name):
+        return self.totals.get(id(self.owner), 0)
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize("model", [Tally, Addressed])
+@pytest.mark.parametrize(("answer", "status"), [(1, "valid"), (9, "invalid")])
+def test_a_wrong_copy_is_noticed_after_many_calls(model, answer, status):
+    early = [("put", 0, None) if number % 2 else ("read", number, 0) for number in range(203)]
+    events = list(record(*early, ("put", 1, None), ("put", 2, None), ("read", "late", answer)))
+    done, begun = events[-5:-3]
+    events[-5] = Invoke(done.index, done.time, begun.process, begun.operation, begun.function, begun.argument)
+    events[-4] = Complete(begun.index, begun.time, done.process, done.operation, done.outcome)
+    assert Linearizable(model).judge(History(events).operations).status == status
+
+
+@pytest.mark.parametrize("make_guard", [object, threading.Condition])
+def test_a_model_may_overwrite_a_buffer(make_guard):
+    class Disk:
+        def __init__(self):
+            self.file, self.guard = io.BytesIO(), make_guard()
+
+        def write(self, place, byte):
+            self.file.seek(place)
+            self.file.write(bytes([byte]))
+
+        def read(self, place):
+            self.file.seek(place)
+            return self.file.read(1)
+
+    writes = [("write", (2, 1), None), ("write", (0, 1), None), ("write", (1, 2), None)]
+    assert [judge(Disk, *writes, ("read", 0, byte)).status for byte in (b"\1", b"\2")] == ["valid", "invalid"]
 
 
 @pytest.mark.smoke
