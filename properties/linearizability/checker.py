@@ -586,6 +586,7 @@ class _OnlineMonitor(BatchMonitor):
             return False
         if not is_accepted:
             model.runner.check_first_answers()
+        model.runner.references.note_changes()
         if model.runner.references.changed:
             check_shared_data(model, [operation_of(each, self._completed.get(number)) for number, each in self._invoked.items()])
         return is_accepted

@@ -83,7 +83,9 @@ def _decide(view: PlainModel, operations: Sequence[Operation], budget: int | Non
         return replace(analysis, status=Status.UNKNOWN, reason=f"{unconfirmed}, because {model.omitted}")
     if analysis.status is Status.INVALID and analysis.deepest is not None and not model.has_choices:
         placed = analysis.deepest.placed
-        if not _replay_order(model, placed) or _replay_order(model, [*placed, analysis.deepest.stuck]):
+        is_repeated = _replay_order(model, placed) and not _replay_order(model, [*placed, analysis.deepest.stuck])
+        model.runner.references.note_changes()
+        if not is_repeated:
             raise DivergenceError(f"a new {model.name} does not repeat the answers that refute the history")
     return analysis
 
@@ -106,6 +108,7 @@ def _try_mode(model: PlainModel, operations: Sequence[Operation], budget: int | 
     if analysis is not None and analysis.status is Status.VALID:
         with suppress(OrderSeenError):
             if replay_orders(model, analysis.linearizations):
+                model.runner.references.note_changes()
                 return analysis
             if model.per is not None and all(_replay_order(model, order) for order in analysis.linearizations):
                 raise _CoupledKeysError

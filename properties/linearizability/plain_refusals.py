@@ -70,16 +70,16 @@ def _observe_errors(model: PlainModel, operations: Sequence[Operation]) -> dict[
     model = model.start(Mode.VIEW)
     raised: dict[str, set[type]] = defaultdict(set)
     instance = model.runner.create()
-    with model.runner.references.note_changes():
-        for operation in operations:
-            targets = [instance]
-            if not operation.ok and name_error(operation):
-                # A store that has lost a key refuses as a new instance does.  One that has repeated a call refuses as its second run does.
-                targets += [model.runner.create()] * 2
-            for target in targets:
-                error = run_call(model, target, operation).error
-                if isinstance(error, Exception):
-                    raised[operation.function].add(type(error))
+    for operation in operations:
+        targets = [instance]
+        if not operation.ok and name_error(operation):
+            # A store that has lost a key refuses as a new instance does.  One that has repeated a call refuses as its second run does.
+            targets += [model.runner.create()] * 2
+        for target in targets:
+            error = run_call(model, target, operation).error
+            if isinstance(error, Exception):
+                raised[operation.function].add(type(error))
+    model.runner.references.note_changes()
     return raised
 
 

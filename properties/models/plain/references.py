@@ -62,7 +62,7 @@ class References:
         self.changed = _CHANGED.setdefault(kind, {})
         self._modules = {base.__module__ for base in kind.__mro__ if not is_standard(_find_file(base))}
         self._visited: dict[int, object] = {}
-        self._shared: dict[str, Any] = {}
+        self._shared: dict[str, tuple[Any, Any]] = {}
         with suppress(RecursionError):  # shared data may be nested without limit
             self._visit(kind.__name__, kind, is_own=True)
 
@@ -84,24 +84,19 @@ class References:
             elif value.__module__ != "builtins" and (library := sys.modules.get(value.__module__)):
                 self.reachable.update(name for name, item in list(vars(library).items()) if _is_error(item))
         elif isinstance(value, dict | list | set | deque):
-            self._shared[name] = value
+            self._shared[name] = value, copy(value)
             for place, item in enumerate(list(value.values() if isinstance(value, dict) else value)):
                 if type(item) not in SCALARS:
                     self._visit(f"item {place} of {name}", item, is_own=False)
         elif not isinstance(value, Enum | ModuleType) and not is_installed(type(value)) and hasattr(value, "__dict__"):
             self._visit(name, vars(value), is_own=False)
 
-    @contextmanager
-    def note_changes(self) -> Iterator[None]:
-        """Add the shared containers that the block changes to `changed`."""
-        before = {name: copy(container) for name, container in self._shared.items() if name not in self.changed}
-        try:
-            yield
-        finally:
-            for name, items in before.items():
-                with suppress(Exception):  # the items may be arrays
-                    if self._shared[name] != items:
-                        self.changed[name] = self._shared[name], items
+    def note_changes(self) -> None:
+        """Add the shared containers that have changed since the start of this check to `changed`."""
+        for name, (container, items) in self._shared.items():
+            with suppress(Exception):  # the items may be arrays
+                if container != items:
+                    self.changed.setdefault(name, (container, items))
 
     @contextmanager
     def undo_changes(self) -> Iterator[None]:

@@ -238,33 +238,32 @@ class Runner:
         run_paths = partial(self._run_paths, snapshot, request, bound)
         if not (audits or (self._is_careful and self.copies) or number <= FIRST_AUDITS or number % AUDIT_INTERVAL == 0):
             return run_paths(replacements)
-        with self.references.note_changes():
-            if self._is_careful and self.copies:
-                snapshot.describe(is_ordered=True)  # before a run can change it through data that the copy shares
-            runs = run_paths(replacements, watch := CallWatch())
-            if watch.impure:
-                problem = f"calls {watch.impure}, which is not repeatable: {_CHOICE_ADVICE}.  A model has no clock"
-                self.reject(snapshot, request, problem, "")
-            outcomes = {run.summarize() for run in runs}
-            answers = {answer for answer, _ in outcomes}
-            backwards = {run.summarize() for run in run_paths(REVERSED)}
-            if outcomes != backwards:
-                again = run_paths({})
-                if backwards != {run.summarize() for run in again} == {run.summarize() for run in run_paths({})}:
-                    self.reject(snapshot, request, "depends on the order of a set: return the set, sort it, or use any_of()")
-                if answers != _list_answers(again):
-                    raise DivergenceError(f"{self._format_call(request)} has given two answers in one state")
-            self._replay_credit += _REPLAYED_PER_AUDIT
-            depth = snapshot.step.depth if snapshot.step else 0
-            if self._is_careful and self.copies and not self._doubts_copies:
-                self._doubts_copies = watch.has_used_address or not self._is_copied_exactly(snapshot)
-            is_replayed = self.copies and (audits or self._doubts_copies or depth <= max(self._replay_credit, _ALWAYS_REPLAYED))
-            if is_replayed:
-                self._replay_credit = max(self._replay_credit - depth, 0)
-                if not self._is_repeated(snapshot, request, bound, answers):
-                    raise DivergenceError(f"{self._format_call(request)} gives another answer on a copy than on a new instance")
-            if number <= FIRST_AUDITS and (is_replayed or not self.copies):
-                self._first_answers.append((snapshot, request, bound, answers))
+        if self._is_careful and self.copies:
+            snapshot.describe(is_ordered=True)  # before a run can change it through data that the copy shares
+        runs = run_paths(replacements, watch := CallWatch())
+        if watch.impure:
+            problem = f"calls {watch.impure}, which is not repeatable: {_CHOICE_ADVICE}.  A model has no clock"
+            self.reject(snapshot, request, problem, "")
+        outcomes = {run.summarize() for run in runs}
+        answers = {answer for answer, _ in outcomes}
+        backwards = {run.summarize() for run in run_paths(REVERSED)}
+        if outcomes != backwards:
+            again = run_paths({})
+            if backwards != {run.summarize() for run in again} == {run.summarize() for run in run_paths({})}:
+                self.reject(snapshot, request, "depends on the order of a set: return the set, sort it, or use any_of()")
+            if answers != _list_answers(again):
+                raise DivergenceError(f"{self._format_call(request)} has given two answers in one state")
+        self._replay_credit += _REPLAYED_PER_AUDIT
+        depth = snapshot.step.depth if snapshot.step else 0
+        if self._is_careful and self.copies and not self._doubts_copies:
+            self._doubts_copies = watch.has_used_address or not self._is_copied_exactly(snapshot)
+        is_replayed = self.copies and (audits or self._doubts_copies or depth <= max(self._replay_credit, _ALWAYS_REPLAYED))
+        if is_replayed:
+            self._replay_credit = max(self._replay_credit - depth, 0)
+            if not self._is_repeated(snapshot, request, bound, answers):
+                raise DivergenceError(f"{self._format_call(request)} gives another answer on a copy than on a new instance")
+        if number <= FIRST_AUDITS and (is_replayed or not self.copies):
+            self._first_answers.append((snapshot, request, bound, answers))
         return runs
 
     def _is_copied_exactly(self, snapshot: Snapshot) -> bool:
@@ -280,6 +279,7 @@ class Runner:
 
     def check_first_answers(self) -> None:
         """Raise `SpecificationError` if a new instance no longer gives an answer that one has given at the start of the check."""
+        self.references.note_changes()
         self.limit = self.count + MOST_RUNS
         for snapshot, request, bound, answers in self._first_answers:
             with suppress(DivergenceError):  # an earlier call has changed its answer, which its own entry shows

@@ -306,6 +306,18 @@ def test_state_that_instances_share_is_a_fault(where, check):
             check(Linearizable(define_store(where)), history)
 
 
+@pytest.mark.parametrize("check", [lambda prop, history: prop.judge(history.operations), verdict_of])
+def test_shared_state_is_a_fault_if_only_a_late_call_changes_it(check):
+    class Large(define_store("class")):
+        def put(self, key):
+            if key > 10:
+                super().put(key)
+
+    early = [call for key in range(5) for call in (("put", key, None), ("has", key, False))]
+    with pytest.raises(Exception, match="which all instances share"):
+        check(Linearizable(Large), record(*early, ("has", 11, False), ("put", 11, None), ("has", 11, True)))
+
+
 def test_shared_state_from_an_earlier_check_causes_no_violation():
     store = define_store("class")
     assert judge(store, ("put", 1, None)).status == "valid"
