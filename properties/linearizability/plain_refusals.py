@@ -105,7 +105,7 @@ def find_refusal_doubt(
     raised = _observe_errors(model, operations)
     recorded = {name_error(one) for one in operations if one.outcome is FAIL}
     unnamed = set()
-    for function in {one.function for one in candidates}:
+    for function in dict.fromkeys(one.function for one in candidates):
         refusals = map(list_refusal_names, raised[function] | list_named_errors(model.kind, function))
         if any(names and recorded.isdisjoint(names) for names in refusals):
             unnamed.add(function)

@@ -231,7 +231,7 @@ class Fingerprinter:
             return repr(value)
         if kind is not tuple and kind is not frozenset:
             if _is_shared(kind) and kind is not FunctionType and _is_constant(value):
-                return value
+                return value  # type: ignore[no-any-return]
             if id(value) in self._seen:
                 return id, self._seen[id(value)][0]
             self._seen[id(value)] = path, value  # the reference keeps the id from being reused
