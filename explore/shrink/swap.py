@@ -15,6 +15,7 @@ from ...properties.history import Value
 from ...sim.fault import draw_from_mix, vary_fault
 from ...sim.noise import keyed_integer
 from ...sim.scenario import Scenario, Unique
+from ...sim.scenario.arguments import UNDRAWN
 from ...sim.scenario.placeholders import fill
 from ...sim.scenario.unique_values import count_unused
 from ...sim.schedule import Action, Call, Inject, Schedule
@@ -64,7 +65,8 @@ def redraw_action(action: Action, schedule: Schedule, scenario: type[Scenario], 
     if isinstance(action, Call):
         operations = scenario.mutant(schedule.mutant).operations()
         described = operations[action.operation].arguments
-        free = {name: description for name, description in described.items() if not isinstance(description, Unique)}
+        drawn = {name: description for name, description in described.items() if description is not UNDRAWN}
+        free = {name: description for name, description in drawn.items() if not isinstance(description, Unique)}
         arguments = {name: _pick_last_value(description, action.arguments[name]) for name, description in free.items()}
         if not largest:
             arguments = {name: draw_argument(random, description) for name, description in free.items()}

@@ -4,7 +4,7 @@ import msgspec
 import pytest
 from killpoint.explore.exchange import reorderings
 
-from killpoint import Call, Inject, Schedule
+from killpoint import Call, Inject, Scenario, Schedule, operation
 from killpoint.explore.shrink.swap import exchanges, recurrences
 from killpoint.model.shardex.scenario import ShardexScenario
 from killpoint.sim.faults import Kill
@@ -26,6 +26,17 @@ def test_each_swap_deletes_one_action_and_changes_at_most_one():
     for schedule in found:
         assert len(schedule.actions) == len(ACTIONS) - 1
         assert len([action for action in schedule.actions if action not in ACTIONS]) == 1
+
+
+def test_an_argument_without_a_source_keeps_its_value():
+    class Jobs(Scenario):
+        @operation(priority=[1, 2, 3], weight=0)
+        async def finish(self, client, job, priority):
+            pass
+
+    calls = tuple(Call(at, "c1", "finish", {"job": "a", "priority": 1}) for at in (0.1, 0.2))
+    found = [dict(action.arguments) for schedule in exchanges(Schedule("jobs", 1, calls), Jobs) for action in schedule.actions]
+    assert {(each["job"], each["priority"]) for each in found} == {("a", 2), ("a", 3)}
 
 
 @pytest.mark.slow
