@@ -13,10 +13,12 @@ from small_systems import Correct
 from killpoint import ClusterMachine, Scenario, ScenarioError, Unknown, faults, operation, unique
 from killpoint.explore.campaign import search
 from killpoint.explore.support.options import ExploreOptions, use
+from killpoint.explore.support.shortening import Shortener
 from killpoint.sim.session import Session
 from killpoint.testing.errors import PropertyFailedError
 from killpoint.testing.machines.search.allotment import AIMED, EXPLORED, FREE, MIXED, Allotment, choose_shares
 from killpoint.testing.machines.search.batch import BatchResult
+from killpoint.testing.machines.search.length import Length
 from killpoint.testing.machines.search.progress import Progress
 
 pytestmark = pytest.mark.medium
@@ -141,6 +143,19 @@ def test_an_invariant_that_makes_calls_is_checked_in_those_schedules_too():
 
     with pytest.raises(pytest.fail.Exception, match="it has read"):
         explore(Calling, 8, nemesis="single-faults")
+
+
+def test_a_schedule_keeps_its_time_limit_if_the_engine_has_to_follow_it(monkeypatch):
+    class Waiting(Plain):
+        @invariant()
+        def waits(self):
+            self.cluster.advance(0.001)
+
+    cutoffs, start = [], Shortener.start
+    monkeypatch.setattr(Shortener, "start", lambda self, **given: (cutoffs.append(start(self, **given)), cutoffs[-1])[1])
+    monkeypatch.setattr(Length, "is_enough", lambda _self, schedules, _seconds: schedules >= 2)
+    explore(Waiting, None, nemesis="single-faults", profile_given=True)
+    assert cutoffs[-1].limit is not None
 
 
 def read_or(cluster, default):

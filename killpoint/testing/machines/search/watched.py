@@ -139,9 +139,14 @@ def run_watched(
         defer()
 
     options = RunOptions(watch=create_watcher)
+    shortener = progress.suspicions.shortener
+    stops = dict(shortener.stops)
     try:
         numbers = range(number, number + 1)
         found = run_numbered(kind, progress, numbers, defer=defer_undecided, watch=lambda _number: watch(), options=options, finish=finish)
+    except NeedsEngineError:
+        shortener.stops = stops  # a run that has ended within its time is drawn again without a limit, but this one was only cut off
+        raise
     except FailedRun as failed:
         failed.record = replace(failed.record, nemeses=nemeses)
         progress.add(failed.record)
