@@ -6,6 +6,7 @@ from contextlib import suppress
 from functools import partial
 
 import pytest
+import trio
 from hypothesis import Phase, assume, reproduce_failure, seed, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import Bundle, consumes, initialize, invariant, rule, run_state_machine_as_test
@@ -272,3 +273,28 @@ def test_an_assumption_that_every_fault_breaks_does_not_fail_the_test(tmp_path):
             assume(not self.cluster.down)
 
     assert "4 schedules" in search(Picky, tmp_path, 4)["summary"]
+
+
+async def count_ticks(host):
+    for ticks in range(100):
+        host.observe(ticks=ticks)
+        await trio.sleep(0.2)
+
+
+class Ticking(Scenario):
+    hosts = {"clock": count_ticks}
+    tolerates = 1
+    faults = faults.pauses()
+    run_for = 2.0
+
+
+@pytest.mark.usefixtures("only_aimed")
+def test_a_scenario_without_operations_gets_aimed_faults(tmp_path):
+    class Waiting(ClusterMachine):
+        scenario = Ticking
+
+        @rule()
+        def wait(self):
+            self.cluster.advance(0.3)
+
+    assert "pause" in search(Waiting, tmp_path, 4)["struck"]

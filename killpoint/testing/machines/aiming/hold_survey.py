@@ -80,7 +80,7 @@ class HoldSurvey:
         return interleave([self._messages, self._list_syncs(), list(self._list_locks())])
 
     def _count_open(self) -> int:
-        return sum(not self._session.is_idle(client) for client in self._rehearsal.ctx.clients)
+        return sum(not self._session.is_idle(client) for client in self._session.world.clients)
 
     def _list_messages(self, site: Site, hit: Hit, spec: OperationSpec | None, *, is_first: bool) -> Iterator[Aim]:
         """Yield the ways to hold a message of a new kind: alone, or with the remaining copies of its broadcast."""
