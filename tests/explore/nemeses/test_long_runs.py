@@ -149,11 +149,11 @@ def test_a_hang_that_needs_only_a_load_is_found_in_a_run_with_faults():
 def test_a_load_that_passes_without_faults_gets_no_time_to_catch_up(monkeypatch):
     schedules = []
 
-    def note_run(schedule, scenario):
+    def note_run(schedule, scenario, **_options):
         schedules.append(schedule)
         return run(schedule, scenario)
 
-    monkeypatch.setattr(fault_free, "run", note_run)
+    monkeypatch.setattr(fault_free, "execute", note_run)
     assert find_fault_free_failure(Mirror, 20, run(OUTAGE.replace(catch_up=True), Mirror)) is None
     assert [schedule.catch_up for schedule in schedules] == [False]
 
