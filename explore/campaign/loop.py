@@ -94,7 +94,8 @@ def search(
         ScenarioError: An argument has no source, or the first run shows that an app cannot serve clients.
         RunAbandoned: A run was interrupted.  Like a `KeyboardInterrupt`, this carries the schedule for `find_unfinished`.
     """
-    require_sources(scenario.mutant(mutant).operations())
+    if options.watch is None:  # a machine's rules may call the operations that no nemesis can draw
+        require_sources(scenario.mutant(mutant).operations())
     rerun = execute or partial(execute_schedule, scenario=scenario, options=options)
     with freeze_objects():
         for number in range(first, examples):

@@ -306,3 +306,22 @@ def test_a_coroutine_function_is_refused(decorate):
     members = {"teardown": check} if decorate is None else {"check": decorate(check)}
     with pytest.raises(ScenarioError, match=r"check is an async def.*@operation"):
         explore(type("Async", (Plain,), members), 8)
+
+
+def test_only_a_machine_without_rules_needs_a_source_for_every_argument():
+    class Named(Correct):
+        @operation()
+        async def greet(self, client, name):
+            return name
+
+    class Greeting(ClusterMachine):
+        scenario = Named
+
+        @rule()
+        def greet(self):
+            with suppress(Unknown):
+                assert self.cluster.call("greet", name="ash") == "ash"
+
+    assert "4 schedules" in explore(Greeting, 4)["summary"]
+    with pytest.raises(ScenarioError, match="does not say how to draw it"):
+        explore(type("Standard", (ClusterMachine,), {"scenario": Named}), 4)

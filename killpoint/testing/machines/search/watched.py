@@ -138,7 +138,8 @@ def run_watched(
         raise_outcome()
         defer()
 
-    options = RunOptions(watch=create_watcher)
+    has_own_code = bool(list_user_checks(kind)) or is_users(kind.__init__) or source.create is not kind
+    options = RunOptions(watch=create_watcher if has_own_code else None)
     shortener = progress.suspicions.shortener
     stops = dict(shortener.stops)
     try:
