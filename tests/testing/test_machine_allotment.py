@@ -310,6 +310,8 @@ def test_a_coroutine_function_is_refused(decorate):
 
 def test_only_a_machine_without_rules_needs_a_source_for_every_argument():
     class Named(Correct):
+        properties = ()
+
         @operation()
         async def greet(self, client, name):
             return name
