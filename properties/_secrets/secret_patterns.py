@@ -92,6 +92,11 @@ _BARE = re.compile(r"""[^\s'",;()&\\\[\]{}<]++(?![(\['"])""")
 _HEADER_VALUE = re.compile(r"""(?:(?:Bearer|Basic|Token|ApiKey) )?[^\s'"\\]+(?:(?<=;) [^\s'"\\]+)*""", re.IGNORECASE)
 _EXPRESSION = re.compile(r"[A-Za-z_.]+")
 _DOTTED_NAME = re.compile(r"[A-Za-z_]\w*(?:\.[A-Za-z_]\w*)*")
+_MODULE_NAMES = ("auth", "authtoken", "credentials")
+"""The names of secrets that are also common names of modules.  `api.token` and `db.password` are settings."""
+_PAIR_START = re.compile(r"""\(['"][\w.]*\Z""")
+_LONGEST_PREFIX = 200
+"""The characters before a name that may belong to its dotted path.  The limit keeps the search linear."""
 _OPERAND = re.compile(r"[A-Za-z_][\w.]*[:`]")
 """A variable at the end of a condition, in a statement or in a story."""
 _CODE = re.compile(r"-?(?:self|cls)\.[A-Za-z_]|(?:Annotated|Optional)\[|[A-Za-z]+\|None\b")
@@ -259,16 +264,16 @@ def _find_values(text: str, name: re.Match[str]) -> Iterator[Span]:
 
 
 def _names_code(text: str, name: re.Match[str], separator: re.Match[str], quoted: re.Match[str]) -> bool:
-    """Return True if the quoted text after a name is the next module in a list, or a table or a column in SQL."""
+    """Return True if the quoted text after a name is the next module in a list, or the table of a column in SQL."""
     value = text[slice(*_get_content(quoted))]
     if not _DOTTED_NAME.fullmatch(value) or is_random(value):
         return False
-    if separator["comma"]:
-        # One sign is not enough, because `("db.password", "a_phrase")` and `("token", "a_phrase")` are settings.
-        signs = text.endswith(".", 0, name.start()), "." in value, name[0].lower().endswith(("auth", "token", "credentials"))
-        return sum(signs) > 1
-    is_qualified = text.endswith('."', 0, name.start()) or text.startswith('."', quoted.end())
-    return is_qualified and separator["sign"] in ("=", "!=") and quoted[0].startswith('"')
+    if not separator["comma"]:
+        return separator["sign"] in ("=", "!=") and text.startswith('"."', quoted.end() - 1)
+    if _PAIR_START.search(text, max(name.start() - _LONGEST_PREFIX, 0), name.start()) and text.startswith(")", quoted.end()):
+        return False  # a setting, such as `("http.auth", "a_phrase")`
+    is_dotted = text.endswith(".", 0, name.start()) or "." in value
+    return is_dotted and name[0].lower().endswith(_MODULE_NAMES)
 
 
 def _match_bare_value(text: str, name: re.Match[str], separator: re.Match[str]) -> re.Match[str] | None:

@@ -93,7 +93,7 @@ def test_a_named_secret_gets_the_same_label_everywhere(template):
         "authorization: Annotated[str, Header()], password: str|None",
         'password = "-".join(parts)',
         "['django.contrib.auth', 'library_catalogue', 'shop.credentials', 'shop.orders2', 'api.authtoken', 'billing_invoices_app']",
-        'JOIN "b" ON ("a"."token" = "granted_to_members"."id" AND "a"."password" = "former_passwords_2")',
+        'JOIN "b" ON ("a"."token" = "granted_to_members"."id" AND "a"."password" = "former_passwords_2"."hash")',
     ],
 )
 def test_ordinary_values_and_source_lines_stay_readable(text):
@@ -110,7 +110,20 @@ def test_a_secret_that_resembles_code_is_masked(text):
 
 
 @pytest.mark.parametrize(
-    "template", ["('db.password', '{}')", "('token', '{}')", '"token" = "{}"', """WHERE "a"."token" = '{}'""", "['app.auth', '{}x9k2m7q']"]
+    "template",
+    [
+        "('db.password', '{}')",
+        "('token', '{}')",
+        '"token" = "{}"',
+        """WHERE "a"."token" = '{}'""",
+        "['app.auth', '{}x9k2m7q']",
+        "('api.token', '{}')",
+        "('http.auth', '{}')",
+        "('token', 'staging.{}')",
+        "set('db.password', '{}.old')",
+        "['config', 'forge.token', '{}', '-v']",
+        '"users"."password" = "{}"',
+    ],
 )
 def test_a_setting_or_a_literal_that_resembles_a_module_or_a_column_is_masked(template):
     assert "correct_horse" not in mask(template.format("correct_horse_battery_staple"))
