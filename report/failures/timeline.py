@@ -27,8 +27,10 @@ __all__ = ["ACTIONS", "FailureTimeline", "build_timeline", "describe_row", "fit_
 ACTIONS = ("call", "fault", "action")
 """The kinds of row that are not steps."""
 
-_MOST_ACTIONS = 25
-"""The actions that a schedule keeps if it was not shrunk.  A shrunk one rarely has more."""
+_MOST_ACTIONS = 26
+"""The most actions that all get a row, besides the calls of the evidence.  A shrunk schedule rarely has more."""
+_KEPT_ACTIONS = 10
+"""The actions that a longer schedule keeps.  Each may take two lines, and the steps need the other half of a report."""
 _MOST_CALLS = 8
 """The last calls of the evidence that get a row although they are no action.  A linearization shows seven."""
 _ROW_LINES = 3
@@ -74,7 +76,8 @@ def build_timeline(record: Record, story: Story | None, crashes: CrashReport | N
             mark = "" if decisive.ok else "stalls"
         rows = [replace(row, mark=mark) if row.kind == "call" and row.operation == decisive.id else row for row in rows]
     rows = sorted([*rows, *steps], key=lambda row: (round(row.time, 6), row.index))
-    return FailureTimeline(tuple(_drop_middle(rows, named[-_MOST_CALLS:])), story.values if story else (), tuple(ending))
+    rows, note = _drop_actions(rows, named[-_MOST_CALLS:])
+    return FailureTimeline(tuple(rows), story.values if story else (), (*note, *ending))
 
 
 def _list_damage(crashes: Sequence[CrashSite], actions: Sequence[TimelineRow]) -> Iterator[TimelineRow]:
@@ -183,16 +186,17 @@ def fit_timeline(timeline: FailureTimeline, room: int, context_room: int | None 
     return [*lines, *timeline.ending, *note]
 
 
-def _drop_middle(rows: Sequence[TimelineRow], named: Sequence[int]) -> list[TimelineRow]:
-    """Replace the middle actions of a long schedule with one row that counts them.  The `named` calls stay."""
+def _drop_actions(rows: Sequence[TimelineRow], named: Sequence[int]) -> tuple[list[TimelineRow], list[str]]:
+    """Return the rows without most actions of a long schedule, and a line that counts those actions.
+
+    The `named` calls stay.  The faults come next, because they explain the restarts and the losses.  The latest come first.
+    """
     actions = [place for place, row in enumerate(rows) if row.kind in ACTIONS and row.operation not in named]
-    if len(actions) <= _MOST_ACTIONS + 1:  # the count would save no line
-        return list(rows)
-    head = _MOST_ACTIONS // 2
-    first, *others = actions[head : head - _MOST_ACTIONS]
-    gap = TimelineRow(rows[first].time, rows[first].index, "", "action", note_omission(1 + len(others), "more action").strip())
-    dropped = set(others)
-    return [gap if place == first else row for place, row in enumerate(rows) if place not in dropped]
+    if len(actions) <= _MOST_ACTIONS:
+        return list(rows), []
+    actions.sort(key=lambda place: rows[place].kind == "fault")
+    dropped = set(actions[:-_KEPT_ACTIONS])
+    return [row for place, row in enumerate(rows) if place not in dropped], [note_omission(len(dropped), "more action")]
 
 
 def _shorten(timeline: FailureTimeline, row: TimelineRow, limit: int) -> str:

@@ -229,13 +229,13 @@ def test_the_places_stay_if_the_traced_run_differs():
     assert any(note.startswith("The places are from a traced run") for note in story.notes)
 
 
-@pytest.mark.parametrize(("calls", "shown"), [(25, 25), (60, 25)])
-def test_only_a_long_schedule_is_cut_and_only_in_its_middle(calls, shown):
+@pytest.mark.parametrize(("calls", "shown"), [(25, 25), (60, 10)])
+def test_only_a_long_schedule_is_cut_and_it_keeps_its_last_calls(calls, shown):
     actions = tuple(Call(0.1 * number, "c1", "write", {"value": number}) for number in range(1, calls + 1))
     lines = fit_timeline(build_timeline(run(Schedule("test", 1, actions), Box), None), 0)
     values = [int(match[1]) for line in lines if (match := re.search(r"write\((\d+)", line))]
-    assert (len(values), values[0], values[-1]) == (shown, 1, calls)
-    assert ["more actions" in line for line in lines] == [calls > shown and place == 12 for place in range(len(lines))]
+    assert values == list(range(calls - shown + 1, calls + 1))
+    assert (f"{calls - shown} more actions" in lines[-1]) == (calls > shown)
 
 
 def test_an_exception_of_several_hosts_is_not_counted_for_one():

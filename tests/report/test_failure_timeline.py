@@ -1,6 +1,7 @@
 """A failure is told once, in one timeline whose steps are chosen by the data that went wrong."""
 
 import importlib
+import logging
 import queue
 import re
 import sys
@@ -10,15 +11,16 @@ from contextlib import suppress
 from textwrap import dedent
 
 import pytest
+import trio
 from browser import asked, needs_browser
 
 import killpoint
 from killpoint import Scenario, faults, operation, unique
 from killpoint.explore.explain.failure import explain_failure
 from killpoint.explore.explain.story import facts
-from killpoint.properties import KeyValue, Linearizable, NoDuplicates
+from killpoint.properties import Agreement, KeyValue, Linearizable, NoDuplicates
 from killpoint.report.failures.eliding import elide
-from killpoint.sim.schedule import Call, Inject, Schedule
+from killpoint.sim.schedule import Boundary, Call, Inject, Schedule
 from killpoint.sim.session import run
 
 pytestmark = [pytest.mark.medium, pytest.mark.usefixtures("short_reports")]
@@ -109,6 +111,69 @@ def test_a_swallowed_error_and_a_logged_error_of_the_call_are_shown():
     assert "db prints ERROR: the value was not stored" in text
 
 
+def test_a_log_record_that_a_handler_prints_has_one_row():
+    async def noisy(host):
+        logger = logging.Logger("shelf")  # no other test sees its handler
+        logger.parent = logging.root
+        logger.addHandler(logging.StreamHandler(sys.stderr))
+        while True:
+            message = await host.receive()
+            if message.body[1] is not None:
+                try:
+                    int("soon")
+                except ValueError:
+                    logger.exception("ERROR in the shelf")
+                print("ERROR: nothing was stored")
+            message.reply(None)
+
+    rows = re.findall(r"db  ((?:logs|prints) [^[;]*\w)", report(with_host(noisy), PUT, GET))
+    assert rows == ["logs error: shelf: ERROR in the shelf", "prints ERROR: nothing was stored"]
+
+
+def test_a_long_schedule_keeps_its_fault_and_its_report_fits_40_lines():
+    before = [Call(0.2 + number / 100, "c3", "get", {"key": "k1"}) for number in range(30)]
+    after = [Call(1.2 + number / 100, "c3", "get", {"key": "k1"}) for number in range(30)]
+    text = report(Table, PUT, *before, Inject(1.0, faults.Kill("db", duration=0.1)), *after, GET)
+    assert len(text.splitlines()) <= 35
+    for part in "put('k0', 7000) -> None", "kill db", "get('k0') -> None  <- wrong", "51 more actions":
+        assert part in text
+
+
+def test_the_setup_of_a_blamed_host_has_no_row():
+    async def fickle(host):
+        settings = {}
+        store(settings, "colour", "mauve")
+        while True:
+            message = await host.receive()
+            host.observe(choice=("k0", message.body[1]))
+            message.reply(None)
+
+    text = report(with_host(fickle, properties=(Agreement("choice"),)), PUT, Call(0.2, "c1", "put", {"key": "k0", "value": 7001}))
+    assert "<- wrong" in text
+    assert "mauve" not in text
+
+
+def test_a_write_on_another_host_is_no_place_of_a_crash():
+    class Gate:
+        level = 1
+
+        def lower(self):
+            self.level = 0
+
+        def divide(self):
+            return 1 / self.level
+
+    async def guard(host):
+        gate = Gate()
+        gate.lower()
+        await host.receive()
+        gate.divide()
+
+    text = " ".join(report(with_host(guard, hosts=dict.fromkeys(["aside", "db"], guard)), GET).split())
+    assert "on db, reached a write of self.level" in text
+    assert "aside" not in text
+
+
 async def journal(host):
     value = None
     if await host.disk.exists("value") and (data := await host.disk.read("value")):
@@ -124,6 +189,35 @@ async def journal(host):
 def test_the_cause_comes_before_the_timeline_which_names_the_dropped_change():
     text = report(with_host(journal), PUT, Inject(1.0, faults.PowerLoss("db", duration=0.1)), GET)
     assert re.search(r"Cause: .*Fix: .*Timeline:.*db  loses \w+ of value at \S*test_failure_timeline.py.*db  restarts", text, re.DOTALL)
+
+
+def test_the_function_in_which_a_host_dies_is_named():
+    killed = Inject(0.5, faults.Kill("db", duration=0.1), boundary=Boundary("db", "disk:fsync"))
+
+    async def shelve(host):
+        async def flush():
+            await host.disk.fsync("value")
+
+        while True:
+            message = await host.receive()
+            if message.body[1] is not None:
+                await host.disk.write("value", b"1")
+            if message.body[1] == 7001:
+                await flush()
+            message.reply(None)
+
+    text = report(with_host(shelve), PUT, killed, Call(1.0, "c1", "put", {"key": "k1", "value": 7001}), GET)
+    assert re.search(r"dies before fsync of value at\s+\S+\s+in\s+flush", text)
+
+
+def test_a_write_that_was_not_synced_before_a_power_loss_is_shown_although_it_has_no_value_of_the_evidence():
+    async def forgetful(host):
+        await trio.sleep(0.5)
+        await host.disk.write("epoch", b"second")
+        await cache(host)
+
+    actions = Call(0.6, "c1", "put", PUT.arguments), Inject(1.0, faults.PowerLoss("db", duration=0.1)), GET
+    assert re.search(r"0\.50\d s +db  .*second.* epoch", report(with_host(forgetful), *actions))
 
 
 @pytest.mark.parametrize(("program", "is_needed"), [(journal, True), (cache, False)])

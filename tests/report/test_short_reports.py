@@ -74,8 +74,7 @@ def test_a_replay_is_short_and_v_has_the_rest(tmp_path, capsys):
     short = capsys.readouterr().out
     assert main(["replay", str(path), "-v"]) == 1
     full = capsys.readouterr().out
-    # This schedule is not shrunk, and keeps 25 actions besides the calls of the evidence.
-    assert len(short.splitlines()) <= 25 + 25 < len(full.splitlines())
+    assert len(short.splitlines()) <= 40 < len(full.splitlines())
     assert max(len(line) for line in short.splitlines() if not line.startswith("Ask:")) <= WIDTH
     assert "Story, from" in full
     assert "Story, from" not in short

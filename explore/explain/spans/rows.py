@@ -94,7 +94,7 @@ class Formatter:
         if self._is_inferred:
             notes[-1] += " The cause of their requests is inferred from the order of their traffic."
         if self._is_partial or self._inquiry.is_cut:
-            notes.append("The run is long, so some requests lack their functions. `killpoint shrink` may help.")
+            notes.append("Tracing reached its limit, so some requests lack their functions.")
         return notes
 
     # -- single spans -----------------------------------------------------------------------------

@@ -18,7 +18,7 @@ from ....sim.recording.trace import ServerSegment, TraceEvent
 from ..changes.recorder import Change, Decision, Effect, Output, Recording
 from ..changes.snapshots import MISSING, Node, describe_change, format_snapshot, is_opaque, list_leaves
 from .locks import find_lock_files
-from .selection import ESSENTIAL, FAULT, ITEM, LAST_TOUCH, RARE, Context
+from .selection import ESSENTIAL, FAULT, ITEM, LAST_TOUCH, RARE, UNSYNCED, Context
 
 __all__ = ["READS", "Detail", "describe_effect", "weigh_effects"]
 
@@ -67,7 +67,7 @@ def weigh_effects(context: Context, recording: Recording) -> list[Detail]:
         elif place in touches:
             details[place] = detail._replace(kind="item", topic=LAST_TOUCH, weight=FAULT)
         elif isinstance(effect, Output) and detail.kind and effect.index in unsynced:
-            details[place] = detail._replace(kind="file", topic="unsynced", weight=2 * ITEM)
+            details[place] = detail._replace(kind="file", topic=UNSYNCED, weight=2 * ITEM)
         elif detail.kind:
             details[place] = detail._replace(weight=RARE / counts[detail.topic] ** 0.5)
     return details

@@ -275,9 +275,10 @@ class _Examiner:
         for fact in facts:
             for site in fact.stack if fact.kind in ("exception", "cancellation") else ():
                 yield from self._find_skipped_use(fact, site, readers)
+        hosts = {fact.host for fact in facts if fact.kind in ("stall", "crash")}  # other hosts have their own objects
         for (function, line, host), (call, time, _) in self._inquiry.ran.items() if readers else ():
             code, statement = function.code, function.statements.get(line)
-            if statement is None or time < self._first_fault or code.co_name == "__init__":
+            if statement is None or host not in hosts or time < self._first_fault or code.co_name == "__init__":
                 continue
             for path in statement.targets:
                 reader = readers.get((code.co_filename, path[-1]))

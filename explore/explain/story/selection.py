@@ -27,12 +27,26 @@ from ..changes import Change, Recording
 from ..changes.recorder import Output
 from ..items import Items
 
-__all__ = ["ESSENTIAL", "FAULT", "ITEM", "LAST_TOUCH", "RARE", "Candidate", "Context", "fold_hosts", "fold_starts", "select_rows"]
+__all__ = [
+    "ESSENTIAL",
+    "FAULT",
+    "ITEM",
+    "LAST_TOUCH",
+    "RARE",
+    "UNSYNCED",
+    "Candidate",
+    "Context",
+    "fold_hosts",
+    "fold_starts",
+    "select_rows",
+]
 
 ESSENTIAL, FAULT, ITEM, RARE = 1000.0, 60.0, 6.0, 4.0
 """The weights of an event that the verdict names, a fault, the arrival of one of the violation's values, and a unique change."""
 LAST_TOUCH = "last touch"
 """The topic of the last statement or write that touched a lost item."""
+UNSYNCED = "unsynced"
+"""The topic of a write that had no sync before a power loss."""
 _FLOOR = 0.4
 """The weight below which a row is left out even if there is room."""
 _MANY_HOSTS = 3

@@ -30,7 +30,7 @@ from ..wrong_answer import find_wrong_answer, locate_wrong_answer
 from .details import READS, describe_effect, weigh_effects
 from .functions import SourceChooser
 from .places import TracedRun
-from .selection import LAST_TOUCH, Context
+from .selection import LAST_TOUCH, UNSYNCED, Context
 from .statements import is_write, list_statements
 
 __all__ = ["Reason", "Step", "StepFinder"]
@@ -41,6 +41,8 @@ _LOGS = 500
 """The last log lines that are examined.  A printed traceback has one for each row."""
 _LAST_LOGS = 2
 """The lines of the program's own log before the violation that are context."""
+_OUTPUT = ("print", "stderr")
+"""The levels of the lines that are not log records."""
 _FILES = 3
 """The most files in a row: a database, its journal and their folder."""
 
@@ -57,6 +59,7 @@ class Reason(IntEnum):
     """A write with only a key of the evidence.  A log of reads has many, which must not displace the others."""
     ERROR = auto()
     RESTART = auto()
+    """A restart, or a write that was not synced when the power failed."""
     READ = auto()
     """Another statement or request with such an item, an attempt of a call, or the request that got the wrong answer."""
     ROLE = auto()
@@ -81,6 +84,17 @@ def _join_rows(logs: Iterable[LogLine]) -> Iterator[LogLine]:
         first, *others = group
         level = "error" if any(log.level == "error" for log in others) else first.level
         yield replace(first, level=level, text="; ".join(log.text.strip() for log in (first, *others[-2:])))
+
+
+def _find_echoes(logs: Iterable[LogLine]) -> Iterator[int]:
+    """Yield the index of each line of output with which a handler has printed a log record."""
+    for _, group in groupby(logs, lambda log: (log.host, log.time)):
+        lines = list(group)
+        messages = [log.text.partition(": ")[2] for log in lines if log.level not in _OUTPUT]  # without the name of the logger
+        rows = {row for message in messages for row in message.splitlines() if row.strip()}
+        for log in lines:
+            if log.level in _OUTPUT and any(row in log.text for row in rows):
+                yield log.index
 
 
 def _is_own(span: Span) -> bool:
@@ -190,6 +204,8 @@ class StepFinder:
                 reason = Reason.REMOVAL
             elif moves:
                 reason = self._rate_write(moves)
+            elif detail.topic == UNSYNCED:
+                reason = Reason.RESTART
             if detail.kind:
                 effects.append((detail.effect, reason))
         return effects
@@ -200,7 +216,7 @@ class StepFinder:
         return Reason.KEY_WRITE if keys.issuperset(map(str, carried)) else Reason.WRITE
 
     def _find_changes(self) -> Iterator[Step]:
-        """Yield the changes of variables.  If the evidence names hosts and no calls, the changes of those hosts are context."""
+        """Yield the changes of variables.  If the evidence names hosts and no calls, their changes after the first action are context."""
         evidence = self._context.record.failure.evidence if self._context.record.failure else None
         blamed = evidence.hosts if evidence is not None and not evidence.operations else ()
         spans = {(step.host, step.index, step.change.stack[0]): step for cause in self._causes for step in cause.walk() if step.change}
@@ -209,7 +225,8 @@ class StepFinder:
                 continue
             span = spans.get((effect.host, effect.index, effect.stack[0]))
             reason = Reason.WRITE if effect == self._context.forgotten else moved
-            is_blamed = effect.host in blamed and not isinstance(effect.new, float)  # a float is usually a timer
+            is_timer = isinstance(effect.new, float)
+            is_blamed = effect.host in blamed and effect.index >= self._context.first_action and not is_timer
             if reason is None and (is_blamed or (span is not None and span in self._triggers)):
                 reason = Reason.TREE
             if reason is None and self._find_root(span) is None:
@@ -346,10 +363,11 @@ class StepFinder:
     def _find_logs(self) -> Iterator[Step]:
         """Yield the logged errors and warnings, and the last lines that the program itself has logged."""
         logs = [log for log in self._context.record.logs if log.index <= self._end][-_LOGS:]
+        echoes = set(_find_echoes(logs))
         others: list[Step] = []
-        for log in _join_rows(fold_tracebacks(logs)):
+        for log in _join_rows(row for row in fold_tracebacks(logs) if row.index not in echoes):
             span = self._outputs.get(log.index)
-            text = f"prints {log.text}" if log.level in ("print", "stderr") else f"logs {log.level}: {log.text}"
+            text = f"prints {log.text}" if log.level in _OUTPUT else f"logs {log.level}: {log.text}"
             row = TimelineRow(log.time, log.index, log.host, "log", text)
             is_unrelated = span is not None and span.list_causes()[-1].kind == "call" and not self._is_related(span)
             is_own = span is None or _is_own(span)
