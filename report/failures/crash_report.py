@@ -97,12 +97,12 @@ class CrashReport(msgspec.Struct, frozen=True):
     note: str = ""
 
 
-def place_text(source: SourceLine | None, *, has_function: bool = False) -> str:
-    """Return ` at store.py:12` with its leading space, or an empty string if the line is not known."""
+def place_text(source: SourceLine | None) -> str:
+    """Return ` at store.py:12 in save` with its leading space, or an empty string if the line is not known."""
     if source is None:
         return ""
     caller = f" (called from {source.caller.file}:{source.caller.line})" if source.caller else ""
-    function = f" in {source.function}" if has_function and not source.function.startswith("<") else ""
+    function = "" if source.function.startswith("<") else f" in {source.function}"
     return f" at {source.file}:{source.line}{function}{caller}"
 
 
@@ -127,9 +127,9 @@ def suggestion_lines(report: CrashReport) -> list[str]:
 
 def describe_damage(crash: CrashSite) -> list[str]:
     """Return the phrases of a timeline about a crash: the call at which it struck, the calls that it undid, and another file."""
-    phrases = [] if crash.before is None else [f"dies before {_call_text(crash.before, has_function=True)}"]
+    phrases = [] if crash.before is None else [f"dies before {_call_text(crash.before)}"]
     if crash.lost and crash.before is None and crash.after is not None and crash.after not in crash.lost:
-        phrases.append(f"dies after {_call_text(crash.after, has_function=True)}")
+        phrases.append(f"dies after {_call_text(crash.after)}")
     if crash.lost:
         more = f" and {format_count(crash.more_lost, 'more call')}" if crash.more_lost else ""
         phrases.append(f"loses {', '.join(dict.fromkeys(map(_call_text, crash.lost)))}{more}")
@@ -160,8 +160,8 @@ def _site_lines(crash: CrashSite) -> list[str]:
     return lines + ([f"    and {crash.more_files:,} more"] if crash.more_files else [])
 
 
-def _call_text(call: DiskCall, *, has_function: bool = False) -> str:
-    place = place_text(call.source, has_function=has_function)
+def _call_text(call: DiskCall) -> str:
+    place = place_text(call.source)
     if call.call == "sync":
         return f"sync{place}"
     return f"{call.call} of {clean(call.path or '.', 160)}{place}"

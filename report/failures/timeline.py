@@ -243,14 +243,15 @@ def _format_rows(rows: Sequence[TimelineRow], shorten: Callable[[TimelineRow, in
 def _name_sources(rows: Sequence[TimelineRow]) -> Iterator[str]:
     """Yield the functions of each row, as in `[log.py:74 append < 198 on_put]`.
 
-    A caller in the same package is left out if most rows share it.  Lines that an earlier row has named appear only as their functions.
+    A caller in the same package is left out if most rows share it, but not the sender of a request or the handler of an error.
+    Lines that an earlier row has named appear only as their functions.
     """
     located = [row for row in rows if row.sources]
     counts = Counter((line.file, line.function) for row in located for line in row.sources)
     named: list[tuple[SourceLine, ...]] = []
     for row in rows:
         sources = row.sources
-        if len(sources) > 1 and row.kind != "error" and name_package(sources[0].file) == name_package(sources[1].file):
+        if len(sources) > 1 and row.kind not in ("error", "request") and name_package(sources[0].file) == name_package(sources[1].file):
             is_shared = 2 * counts[sources[1].file, sources[1].function] > len(located) > 2
             sources = sources[:1] if is_shared else sources
         if not sources:

@@ -60,55 +60,55 @@ MISSING = {
     "pathlib": (
         'Path("part").write_text("new") #+; sync("part")\nPath("part").replace("state")',
         'read("state") in (None, "new")',
-        ["no fsync of part before the rename at app.py:11"],
+        ["no fsync of part before the rename at app.py:11 in main"],
     ),
     "shutil": (
         'install("source", "new")\nshutil.copyfile("source", "part") #+; sync("part")\nshutil.move("part", "state")',
         'read("state") in (None, "new")',
-        ["no fsync of part before the rename at app.py:12"],
+        ["no fsync of part before the rename at app.py:12 in main"],
     ),
     "fsync without flush": (
         'with open("part", "w") as file:\n    file.write("new") #+; file.flush()\n    os.fsync(file.fileno())\nos.rename("part", "state")',
         'read("state") in (None, "new")',
-        ["the fsync of part at app.py:12 comes before the write at app.py:10, and none follows before the rename"],
+        ["the fsync of part at app.py:12 in main comes before the write at app.py:10 in main, and none follows before the rename"],
     ),
     "rename": (
         'install("part", "new")\nos.rename("part", "state") #+; sync(".")\nprint("done")',
         'not printed or read("state") == "new"',
-        ["no fsync of the directory after the rename of part -> state at app.py:11, before the print at app.py:12"],
+        ["no fsync of the directory after the rename of part -> state at app.py:11 in main, before the print at app.py:12 in main"],
     ),
     "link": (
         'install("a", "new")\nos.link("a", "b") #+; sync(".")\nprint("done")',
         'not printed or read("b")',
-        ["no fsync of the directory after the link of a -> b at app.py:11, before the print at app.py:12"],
+        ["no fsync of the directory after the link of a -> b at app.py:11 in main, before the print at app.py:12 in main"],
     ),
     "unlink": (
         'install("a", "new")\nos.remove("a") #+; sync(".")\nprint("done")',
         'not printed or not read("a")',
-        ["no fsync of the directory after the unlink of a at app.py:11, before the print at app.py:12"],
+        ["no fsync of the directory after the unlink of a at app.py:11 in main, before the print at app.py:12 in main"],
     ),
     "mkdir": (
         'os.mkdir("d") #+; sync(".")\nPath("d/a").touch(); sync("d")\nprint("done")',
         'not printed or os.path.exists("d/a")',
-        ["no fsync of the directory after the mkdir of d at app.py:10, before the print at app.py:12"],
+        ["no fsync of the directory after the mkdir of d at app.py:10 in main, before the print at app.py:12 in main"],
     ),
     "create and write": (
         'Path("a").write_text("new") #+; sync("a"); sync(".")\nprint("done")',
         'not printed or read("a") == "new"',
         [
-            "no fsync of the directory after the creation of a at app.py:10, before the print at app.py:11",
-            "no fsync of a after the write at app.py:10, before the print at app.py:11",
+            "no fsync of the directory after the creation of a at app.py:10 in main, before the print at app.py:11 in main",
+            "no fsync of a after the write at app.py:10 in main, before the print at app.py:11 in main",
         ],
     ),
     "unrelated file": (
         'install("a", "")\nPath("scratch").touch()\nPath("a").write_text("new") #+; sync("a")\nprint("done")',
         'not printed or read("a") == "new"',
-        ["no fsync of a after the write at app.py:12, before the print at app.py:13"],
+        ["no fsync of a after the write at app.py:12 in main, before the print at app.py:13 in main"],
     ),
     "marker before data": (
         'install("a", "")\nPath("a").write_text("new") #+; sync("a")\nos.mkdir("marker")',
         'not os.path.exists("marker") or read("a") == "new"',
-        ["no fsync of a after the write at app.py:11, before the mkdir of marker at app.py:12"],
+        ["no fsync of a after the write at app.py:11 in main, before the mkdir of marker at app.py:12 in main"],
     ),
 }
 
@@ -133,13 +133,13 @@ def test_a_temporary_file_gets_the_line_of_the_user(reports):
 def test_a_call_in_a_thread_of_trio_gets_the_line_that_awaits_it(reports):
     main = 'await trio.Path("part").write_text("new")\nawait trio.Path("part").replace("state")'
     found = reports(main, 'read("state") in (None, "new")', keeps=["zeros"], define="async def")
-    assert problems(found) == {"no fsync of part before the rename at app.py:11"}
+    assert problems(found) == {"no fsync of part before the rename at app.py:11 in main"}
 
 
 def test_a_file_that_was_renamed_while_open_has_its_new_name(reports):
     main = 'file = open("part", "w"); os.rename("part", "log"); sync(".")\nfile.write("new"); file.flush()\nprint("done")'
     found = reports(main, 'not printed or read("log") == "new"', keeps=["none"])
-    assert problems(found) == {"no fsync of log after the write at app.py:11, before the print at app.py:12"}
+    assert problems(found) == {"no fsync of log after the write at app.py:11 in main, before the print at app.py:12 in main"}
 
 
 @pytest.mark.slow
@@ -148,7 +148,7 @@ def test_a_line_of_an_installed_package_comes_with_the_line_that_called_it(repor
     (folder / "hasty_saver.py").write_text('import os\ndef move():\n    os.replace("part", "state")\n')
     monkeypatch.syspath_prepend(folder)
     found = reports('Path("part").write_text("new")\nimport hasty_saver; hasty_saver.move()', 'read("state") in (None, "new")')
-    assert problems(found) == {"no fsync of part before the rename at hasty_saver.py:3 (called from app.py:11)"}
+    assert problems(found) == {"no fsync of part before the rename at hasty_saver.py:3 in move (called from app.py:11)"}
 
 
 @pytest.mark.slow
@@ -156,10 +156,10 @@ def test_a_kill_between_truncation_and_write_is_blamed_on_the_update_in_place(re
     holds = 'read("state") in (None, "old", "new")'
     (report,) = reports('install("state", "old")\nPath("state").write_text("new")', holds, keeps=[None])
     assert crash_report_lines(report)[:4] == [
-        "Kill of app before write of state at app.py:11.",
+        "Kill of app before write of state at app.py:11 in main.",
         "Files after the crash:",
         "    state  0 bytes",
-        "Cause: state is truncated in place at app.py:11, and the crash left it empty.",
+        "Cause: state is truncated in place at app.py:11 in main, and the crash left it empty.",
     ]
     assert list(reports('install("state", "old")\ninstall("state", "new")', holds)) == []
 
@@ -168,10 +168,13 @@ def test_a_kill_between_truncation_and_write_is_blamed_on_the_update_in_place(re
 @pytest.mark.parametrize(
     ("main", "expected"),
     [
-        ('Path("a").write_text("n" * 900)', "a is created under its final name at app.py:10"),
-        ('install("a", "o" * 900)\nwith open("a", "r+") as file: file.write("n" * 900)', "a is overwritten in place at app.py:11"),
-        ('install("a", "o" * 900)\nPath("a").write_text("n" * 900)', "a is truncated in place at app.py:11"),
-        ('install("a", "o" * 900)\nwith open("a", "a") as file: file.write("n" * 900)', "the append to a at app.py:11 is not atomic"),
+        ('Path("a").write_text("n" * 900)', "a is created under its final name at app.py:10 in main"),
+        ('install("a", "o" * 900)\nwith open("a", "r+") as file: file.write("n" * 900)', "a is overwritten in place at app.py:11 in main"),
+        ('install("a", "o" * 900)\nPath("a").write_text("n" * 900)', "a is truncated in place at app.py:11 in main"),
+        (
+            'install("a", "o" * 900)\nwith open("a", "a") as file: file.write("n" * 900)',
+            "the append to a at app.py:11 in main is not atomic",
+        ),
     ],
 )
 def test_a_half_done_update_is_not_blamed_on_a_sync_even_before_a_print(reports, main, expected):

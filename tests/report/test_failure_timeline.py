@@ -341,6 +341,93 @@ def test_the_function_of_an_installed_package_is_named_and_its_driver_is_not(tal
     assert "execute_command" not in text
 
 
+def test_a_request_names_the_function_that_only_its_kind_calls_and_that_no_other_row_names():
+    def decode(message):
+        return message.body
+
+    def is_allowed(value):
+        return value < 0
+
+    def write(table, key, value):
+        if is_allowed(value):
+            table[key] = value
+
+    async def server(host):
+        table = {}
+        while True:
+            message = await host.receive()
+            key, value = decode(message)
+            if value is not None:
+                write(table, key, value)
+            message.reply(table.get(key))
+
+    text = " ".join(report(with_host(server), PUT, GET).split())
+    assert re.search(r"\('k0', 7000\) -> None \[test_failure_timeline.py:\d+ is_allowed < \d+ write\]", text)
+
+
+@pytest.fixture
+def shelf(tmp_path, monkeypatch):
+    """Install a package that keeps a value in a file, without a sync, and in a dictionary that never replaces one."""
+    source = """
+        import os
+
+        def save(value):
+            _write(str(value))
+
+        def _write(text):
+            _make_folder()
+            with open("shelf/value", "w") as file:
+                file.write(text)
+
+        def _make_folder():
+            os.makedirs("shelf", exist_ok=True)
+
+        def load():
+            if os.path.exists("shelf/value"):
+                with open("shelf/value") as file:
+                    return int(file.read() or 0)
+
+        def remember(table, key, value):
+            table.setdefault(key, value)
+    """
+    (folder := tmp_path / "site-packages").mkdir()
+    (folder / "smallshelf.py").write_text(dedent(source))
+    monkeypatch.syspath_prepend(folder)
+    yield importlib.import_module("smallshelf")
+    del sys.modules["smallshelf"]
+
+
+def test_a_request_names_the_function_of_a_package_that_only_changes_memory(shelf):
+    async def server(host):
+        table = {"k0": None}
+        while True:
+            message = await host.receive()
+            key, value = message.body
+            if value is not None:
+                shelf.remember(table, key, value)
+            message.reply(table[key])
+
+    assert re.search(r"\('k0', 7000\) -> None +\[smallshelf.py:\d+ remember", report(with_host(server), PUT, GET))
+
+
+def test_a_write_its_cause_and_a_restart_name_the_functions_of_a_package_that_touch_the_file(shelf):
+    def server(host):
+        def recover():
+            return shelf.load()
+
+        value = recover()
+        while True:
+            message = host.receive()
+            if message.body[1] is not None:
+                shelf.save(value := message.body[1])
+            message.reply(value)
+
+    text = " ".join(report(with_host(server), PUT, Inject(1.0, faults.PowerLoss("db", duration=0.1)), GET).split())
+    assert re.search(r"mkdir, create and write [^[]*\[smallshelf.py:\d+ _write < test_failure_timeline.py:\d+ server\]", text)
+    assert re.search(r"Cause: no fsync [^:]* at smallshelf.py:\d+ in _\w+ \(called from", text)
+    assert re.search(r"restarts \[smallshelf.py:\d+ load < test_failure_timeline.py:\d+ recover\]", text)
+
+
 def test_a_text_is_cut_where_rows_agree_and_keeps_every_difference():
     texts = [f"UPDATE jobs SET note='{'x ' * 40}', state='{state}', body='{'y ' * 40}' WHERE id={job}" for state, job in ("a1", "b2")]
     first = elide(texts[0], texts, (), 70)

@@ -129,7 +129,7 @@ class StepFinder:
         self._messages = traced.inquiry.causes.messages if traced else {}
         self._causes = traced.inquiry.causes.spans if traced else []
         messages = [span for span in dict.fromkeys(self._messages.values()) if traced and not traced.formatter.is_set_up(span)]
-        self._chooser = SourceChooser(messages, {operation.function for operation in context.record.history.operations})
+        self._chooser = SourceChooser(messages, self._causes, {operation.function for operation in context.record.history.operations})
         self._answer = find_wrong_answer(context.record)
 
     def list_steps(self) -> list[Step]:
@@ -168,6 +168,7 @@ class StepFinder:
         _, decisive = evidence_items(self._context.record, self._context.trace)
         roles: dict[str | None, object] = {}
         deaths: dict[str | None, float] = {}
+        starts = {cause.index: cause for cause in self._causes if cause.kind == "start"}
         for event in self._context.trace:
             row = TimelineRow(event.time, event.index, event.host or "", "event", "")
             span = self._outputs.get(event.index)
@@ -182,7 +183,8 @@ class StepFinder:
                 continue  # the row of the fault has the same time, and says how short it was
             elif event.kind in ("restart", "rollback"):
                 text = "restarts" if event.kind == "restart" else "gets its old disk"
-                yield Step(Reason.RESTART, replace(row, kind="restart", text=text))
+                sources = self._chooser.choose_for_work(starts[event.index]) if event.index in starts else ()
+                yield Step(Reason.RESTART, replace(row, kind="restart", text=text, sources=sources))
             elif event.kind == "exit" and "error" in event.detail:
                 yield Step(Reason.ERROR, replace(row, kind="error", text=f"exits and will be restarted: {event.detail['error']}"))
             elif event.kind == "observe" and "role" in event.detail:
@@ -262,7 +264,10 @@ class StepFinder:
                 text = f"{join_with_and(calls)} {join_first(paths, _FILES, ', ')}"
             else:
                 text = describe_effect(recorded[first.index][0], "") if first.index in recorded else event_text(first)
-            yield from self._make_step(reason, TimelineRow(first.time, first.index, str(first.host), "disk", text.strip()), span)
+            stacks = [self._outputs[each.index].stack for each in series if each.index in self._outputs]
+            sources = self._chooser.choose_for_disk(stacks) if stacks else ()
+            row = TimelineRow(first.time, first.index, str(first.host), "disk", text.strip(), sources=sources)
+            yield from self._make_step(reason, row, span)
 
     def _find_decision(self) -> list[Step]:
         """Return the last condition that a host has tested between the request and its wrong answer."""
@@ -318,7 +323,8 @@ class StepFinder:
                 reason = Reason.READ
             row = TimelineRow(span.time, span.index, span.sender, "request", described.text, (span.host,), described.outcome)
             if reason is not None or root is not None:
-                yield from self._make_step(reason, replace(row, sources=self._chooser.choose_for_request(span)), span)
+                sources = self._chooser.choose_for_request(span, is_whole_call=_repeats_call(span))
+                yield from self._make_step(reason, replace(row, sources=sources), span)
         for span in (step for root in self.roots if root for step in root.walk() if step.kind == "read"):
             row = TimelineRow(span.time, span.index, span.host, "request", formatter.describe_read(span))
             yield from self._make_step(Reason.WRITE, row, span)
