@@ -45,7 +45,7 @@ def own_folder(tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("kind", "note"), [(Tickets, r"a duplicate of desk \(desk-twin\)"), (RestoredTickets, "an old disk on desk")])
+@pytest.mark.parametrize(("kind", "note"), [(Tickets, "needs a duplicate of desk"), (RestoredTickets, "an old disk on desk")])
 @pytest.mark.parametrize("has_rules", [False, True])
 def test_a_machine_finds_the_fork(kind, note, has_rules):
     built = type("Machine", (ClusterMachine,), {"scenario": kind}) if has_rules else machine(kind)

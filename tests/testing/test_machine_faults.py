@@ -174,9 +174,11 @@ def test_the_correct_store_passes_with_hand_overs_and_both_kinds_of_keys_and_its
     explore(Steps if follows else type("Free", (Steps,), {"follow_schedule": None}), 30)
     injected = list_faults(*(record.schedule for record in records))
     background = {"duplicate", "reorder", "slow-disk", "delay"}  # `late-writes` adds the delay
-    assert {action.fault.kind() for action in injected} == {"kill", *background}
+    kinds = {action.fault.kind() for action in injected}
+    assert {"kill", "slow-disk", "delay"} <= kinds <= {"kill", *background}
     assert any("hand-overs" in record.nemeses for record in records)
-    if not follows:  # only the rule `inject_at` draws such a fault, and a run that follows a schedule does not take it
+    if not follows:  # only the rules `inject_at` and `inject_background` draw these, and a schedule of `explore` takes neither
+        assert kinds == {"kill", *background}
         assert any(map(follows_read_back, injected))
     written = [[call.arguments["key"] for call in record.schedule.actions if getattr(call, "operation", "") == "put"] for record in records]
     assert any(len(set(keys)) == len(keys) > 3 for keys in written)

@@ -1,4 +1,4 @@
-"""A `ClusterMachine` plans each run by its number, and reserves steps for the user's rules."""
+"""The number of a free run selects the rules that it prefers, and reserves steps for the user's rules."""
 
 import sys
 from collections import Counter
@@ -24,6 +24,12 @@ def explore(kind, examples, seed_source="killpoint", **values):
 
 class Free(ClusterMachine):
     follow_schedule = None
+
+
+@pytest.fixture
+def only_free(monkeypatch):
+    """Leave out the aimed runs, which `test_aimed_faults.py` covers."""
+    monkeypatch.setattr(allotment, "_IN_PLACE_OF_CALLS", {allotment.FREE: 1})
 
 
 def watch(system, examples, base=Free, **values):
@@ -56,8 +62,7 @@ def watch(system, examples, base=Free, **values):
 
 
 @pytest.mark.nightly
-def test_runs_count_up_and_share_their_steps_between_the_user_and_the_nemeses(monkeypatch):
-    monkeypatch.setattr(allotment, "_IN_PLACE_OF_CALLS", {allotment.FREE: 1})  # see test_aimed_faults.py
+def test_runs_count_up_and_share_their_steps_between_the_user_and_the_nemeses(only_free):
     runs = watch(Correct, 33)
     assert [state.header.seed % NUMBERS for state in runs] == list(range(33))
     assert sum(state.counts["own"] for state in runs[1:]) > sum(state.steps for state in runs[1:]) / 5
@@ -68,7 +73,7 @@ def test_runs_count_up_and_share_their_steps_between_the_user_and_the_nemeses(mo
 
 
 @pytest.mark.slow
-def test_the_first_long_run_has_the_same_number_as_in_a_search():
+def test_the_first_long_run_has_the_same_number_as_in_a_search(only_free):
     assert [number for number, state in enumerate(watch(Correct, 33)) if "long-runs" in state._kp_nemeses] == [32]
 
 
@@ -78,12 +83,12 @@ def test_a_step_count_applies_to_every_run():
 
 
 @pytest.mark.nightly
-def test_the_run_with_lagging_hosts_has_the_budget_and_the_settings_that_it_needs():
+def test_the_run_with_lagging_hosts_has_the_budget_and_the_settings_that_it_needs(only_free):
     class Promising(Correct):
         settings = {"snapshot_every": tuple(range(100, 0, -1))}  # noqa: RUF012
         liveness = (Available(within=30),)
 
-    runs = watch(Promising, 11, ClusterMachine, stateful_step_count=2)
+    runs = watch(Promising, 11, stateful_step_count=2)
     assert [number for number, state in enumerate(runs) if "lasting-fault" in state._kp_nemeses] == [6, 10]
     assert (runs[10].header.budget, runs[10].header.settings) == ("quorum-safe", {"snapshot_every": 1})
 

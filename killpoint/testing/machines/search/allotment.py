@@ -81,6 +81,12 @@ def choose_shares(kind: type[MachineCore], *, may_aim: bool = True) -> dict[str,
     return shares
 
 
+def _reserve_first_runs() -> dict[int, str]:
+    """Return the first turns of a machine without rules of its own.  Its free runs come late, so that it begins as `explore` does."""
+    period = sum(_WITHOUT_RULES.values())
+    return {number: EXPLORED if (number + 1) % period else FREE for number in range(UNMEASURED)}
+
+
 def _keeps_writes(kind: type[MachineCore]) -> bool:
     """Return True if the standard rules can change the system without the user's rules."""
     writes, _ = divide_operations(kind.scenario.mutant(kind.mutant).operations())
@@ -104,8 +110,7 @@ class Allotment:
         self._results = results
         order = [name for name in (FREE, EXPLORED, AIMED, MIXED) if name in shares]
         self._rows = {name: self._make_row(name, shares[name]) for name in order}
-        # Without rules of the user's, a short search is that of `explore`.
-        reserved = dict.fromkeys(range(UNMEASURED), EXPLORED) if EXPLORED in shares and not has_user_rules(kind) else {}
+        reserved = _reserve_first_runs() if shares == _WITHOUT_RULES else {}
         self._allocator = Allocator(list(self._rows.values()), reserved, create_drawer(kind).make_context)
         self.between = list_aims_between(kind, seed) if AIMED in shares else []
         self._chooser = AimChooser(self.between, _list_aim_kinds(kind))
