@@ -22,7 +22,7 @@ Other packages import only the following modules, and from each only the names t
 - To validate it: `scenario.validation`, `scenario.settings`, `scenario.hash_seed`, `scenario.intent`, `scenario.schedule_validation`,
   `scenario.models`, `scenario.operations`.
 - To choose the arguments of its calls: `scenario.argument_pools`, `scenario.keys`, `scenario.nested_values`, `scenario.placeholders`,
-  `scenario.unique_values`, `workload.shared_arguments`, `base.hypothesis_generator`, `scenario.earlier_results`.
+  `scenario.unique_values`, `workload.shared_arguments`, `base.hypothesis_generator`, `scenario.earlier_results`, `scenario.arguments`.
 - To prepare its apps: `apps.app_hosts`, `apps.reloading`, `apps.shared_state`, `trials.learning`, `trials.measurements`.
 - To run a script as a process host: `apps.command`, `apps.process_app`, `processes.engine`, `processes.folders`, `processes.instance`,
   `processes.guest.killpoint_script`.
