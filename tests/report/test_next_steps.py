@@ -276,15 +276,8 @@ class Broken(Scenario):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    ("program", "expected"),
-    [
-        ("divide", ["lines", "calls"]),
-        ("app('broken.py', process=True)", ["lines", "calls"]),
-        ("app('false', process=True)", ["errors", "traffic"]),
-    ],
-)
-def test_the_printed_questions_run(program, expected, tmp_path: Path):
+@pytest.mark.parametrize("program", ["divide", "app('broken.py', process=True)", "app('false', process=True)"])
+def test_the_printed_question_runs(program, tmp_path: Path):
     def call(*words):
         return subprocess.run([sys.executable, "-m", *words], cwd=tmp_path, capture_output=True, text=True, check=False)
 
@@ -292,8 +285,7 @@ def test_the_printed_questions_run(program, expected, tmp_path: Path):
     (tmp_path / "it's $a.json").write_text('{"format": "killpoint.schedule/1", "scenario": "broken.py:Broken", "seed": 1, "actions": []}')
     text = call("killpoint", "run", "it's $a.json").stdout
     assert "no story" not in text
-    commands = [shlex.split(line.removeprefix("Ask:")) for line in text.splitlines()[-len(expected) :]]
-    assert [words[3] for words in commands] == expected
-    for words in commands:
-        answer = call(*words)
-        assert answer.returncode == 0, answer.stderr
+    words = shlex.split(text.splitlines()[-1].removeprefix("Ask:"))
+    assert words[3:] == ["trace"]
+    answer = call(*words)
+    assert answer.returncode == 0, answer.stderr
