@@ -15,7 +15,7 @@ PYTEST_INTERVAL = 60.0
 class Throttle:
     """The limit that all sources of progress on one stream share.  It admits no line before `due`."""
 
-    def __init__(self, interval: float = LOG_INTERVAL, due: float = float("-inf")) -> None:
+    def __init__(self, interval: float | None = None, due: float = float("-inf")) -> None:
         self._interval = interval
         self._due = due
 
@@ -23,5 +23,5 @@ class Throttle:
         """Return True if a line may be written at `now`, in seconds, and count it as written."""
         if now < self._due:
             return False
-        self._due = now + self._interval
+        self._due = now + (self._interval or LOG_INTERVAL)
         return True
