@@ -99,7 +99,10 @@ def format_speed(schedules: int, seconds: float) -> str:
 
 
 def clean(text: str, limit: int = 400) -> str:
-    """Return `text` as one printable line.  Name notebook cells, mask secrets, cut the middle beyond `limit`, and escape the rest."""
+    """Return `text` as one printable line.  Name notebook cells, mask secrets, cut the middle beyond `limit`, and escape the rest.
+
+    The callers' limits only keep a huge text from flooding a report.  They allow about a line for a name, and a paragraph for a reason.
+    """
     text = mask_ends(name_cells(text), limit)
     if len(text) > limit:
         tail = max(limit // 3, 15)  # the end of an error often names its subject

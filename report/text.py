@@ -231,6 +231,7 @@ def settings_text(record: Record) -> str:
 _LONG_TUPLE = 300
 """The characters of a tuple in a schedule's row.  The longest transaction that `transactions()` draws fits."""
 _FEW_LATER = 3
+"""The most actions after the failure that get rows.  A line that counts them would save little."""
 _PATTERN = 2
 """The calls of a load's pattern that fit into its row."""
 

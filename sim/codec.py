@@ -120,6 +120,7 @@ _FIELDS += ("repeatable", "until_return", "servers", "reload", "fresh_threads", 
 _NOTHING: Mapping[str, str] = {}
 MAX_BYTES = 20_000_000
 MAX_UPTIME = 1_000_000_000
+"""About 30 years, like the limit of all times in a file.  Up to there, a float still resolves a microsecond."""
 
 
 class ScheduleError(ValueError):

@@ -29,7 +29,7 @@ __all__ = ["SHOW_CURSOR", "SPARE", "RunAbandoned", "abandon_after", "abandon_run
 __all__ += ["abandon_at_sigterm"]
 
 POLL = 0.05
-"""Seconds between two checks for a stop request."""
+"""Seconds between two checks for a stop request.  A user does not notice this delay."""
 
 GRACE = 0.15
 """Seconds that a run gets to finish after a stop request.  Most runs do, and their results are kept."""

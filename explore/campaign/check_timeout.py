@@ -25,7 +25,7 @@ from .sampling_timer import TICK
 __all__ = ["BRIEF", "LONGEST", "CheckTimer", "check_time_limit", "make_check_timer", "monitor_checks", "seconds_in"]
 
 LONGEST = 60.0
-"""The default time limit for checking one property on one run, in seconds."""
+"""The default time limit for checking one property on one run, in seconds.  It equals that of `killpoint check`."""
 
 BRIEF = 10.0
 """The time limit when the whole exploration has only a minute, so that one hard history cannot use it up."""
@@ -73,8 +73,8 @@ def seconds_in(variable: str, usual: float, what: str) -> float:
 class CheckTimer:
     """A listener that reports slow checks and interrupts them after `limit` seconds.
 
-    It first calls `tell` with a progress line after `seconds`, and then at growing intervals.  With `counts_cpu`, the limit
-    is a default one (`support/time_limits.py`).
+    It first calls `tell` with a progress line after `seconds`, which no ordinary check reaches, and then at growing intervals.
+    With `counts_cpu`, the limit is a default one (`support/time_limits.py`).
     """
 
     def __init__(

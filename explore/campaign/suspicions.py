@@ -38,7 +38,7 @@ from ..support.time_limits import TimeLimit
 __all__ = ["Suspect", "Suspicions", "group_suspected"]
 
 QUIET = 3.0
-"""The real seconds of a confirmation after which the user learns of it."""
+"""The real seconds of a confirmation after which the user learns of it.  A shorter silence does not look like a hang."""
 
 FIRST_TURN, LAST_TURN = 10.0, 120.0
 """The seconds of a confirmation before its schedule is deferred, and of all second attempts in a search with a time limit.
@@ -113,6 +113,7 @@ class Suspicions:
         self._scenario = scenario
         self._reference = reference
         self._folder = folder / "suspected"
+        # A file name has at most 255 bytes.  Six digits distinguish the tests of one scenario.
         self._prefix = f"{sanitize_name(scenario.label())[:60] or 'schedule'}-{sha256(ascii(owner).encode()).hexdigest()[:6]}"
         self._tell = tell
         self._is_timed = limit.seconds < inf

@@ -39,7 +39,7 @@ from ..support.user_modules import list_child_path
 __all__ = ["INTERRUPTED", "Confirmation", "confirm", "confirm_meanwhile", "foreign_environment", "fresh_environment"]
 
 PATIENCE = 300.0
-"""The most seconds of wall time for the fresh process, whatever the limit of its caller."""
+"""The most seconds of wall time for the fresh process, whatever the limit of its caller.  It is the cap of a default minute."""
 
 _SPIN = "crash:NeverYields"
 """The failure of a host that the watchdog interrupted.  How far its loop got depends on real time, so the digests may differ."""
@@ -190,7 +190,7 @@ def _wait(process: subprocess.Popen[str], stop: Callable[[], bool], limit: TimeL
     patience = TimeLimit(PATIENCE)
     while not stop():
         with suppress(subprocess.TimeoutExpired):
-            output, errors = process.communicate(timeout=0.1)
+            output, errors = process.communicate(timeout=0.1)  # Ctrl-C still feels immediate
             return subprocess.CompletedProcess(process.args, process.returncode, output, errors)
         if limit.is_reached() or patience.is_reached():  # only now, so that a result that is ready counts
             break

@@ -26,10 +26,10 @@ from .trials import CrashTrials, OutOfRunsError
 __all__ = ["LIMIT", "explain_crashes", "has_crashed_disk"]
 
 LIMIT = 10.0
-"""Seconds after which no further trial begins."""
+"""Seconds after which no further trial begins.  It is the part of a default minute that shrinking leaves for explaining."""
 
 CRASHES, LOST, FILES = 3, 4, 6
-"""The most crashes in a report, and the most lost calls and files for each."""
+"""The most crashes in a report, and the most lost calls and files for each.  A shrunk schedule rarely has more."""
 
 _SQLITE_FIX = "SQLite makes this call; run `PRAGMA synchronous = EXTRA`, and use a journal mode other than OFF or MEMORY"
 

@@ -54,7 +54,7 @@ _T = TypeVar("_T")
 _Stop = Callable[[], bool]
 
 EXT4_LIMIT = 30.0
-"""Seconds that checking one failure under ext4 may take."""
+"""Seconds that checking one failure under ext4 may take.  It is a judgement: half of a default search."""
 
 _WAIT_SHARE, _LEAST = 1 / 3, 5.0
 """The share of that time for runs with a longer `calm`, which often use all of it, and the least seconds for the story and for the rest."""
@@ -67,9 +67,9 @@ _USUAL_HEIGHT, _MOST_HEIGHT = 26, 35
 _FEWEST_STEPS = 8
 """The lines that the timeline keeps besides its actions, however long the other sections are.  That is enough for a lost update."""
 _ROOMS = {"violation": 14, "asserted": 4, "causes": 9, "places": 13, "races": 16, "notes": 10}
-"""The most lines of each section besides the timeline."""
+"""The most lines of each section besides the timeline.  They are judgements, and `_CUTS` enforces the total."""
 _CUTS = ({"notes": 6, "violation": 10, "places": 9, "races": 12}, {"notes": 3, "causes": 6, "violation": 7, "races": 9, "places": 5})
-"""The sizes to which the sections are cut, in this order, until the report fits."""
+"""The sizes to which the sections are cut, in this order, until the report fits.  The notes lose most, because they matter least."""
 _NO_ACTION = "    (no action is needed)"
 
 

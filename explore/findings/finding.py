@@ -226,7 +226,7 @@ class _ShrinkingClock:
         return now >= self._due
 
     def is_short_of_time(self) -> bool:
-        """Return True once a third of the time has passed."""
+        """Return True once a third of the time has passed.  A stall must then be proved, and its long runs need the rest."""
         return self._due - self._limit.spent < self.seconds * 2 / 3
 
     def _estimate_full_run(self) -> float:

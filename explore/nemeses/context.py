@@ -121,6 +121,7 @@ class Context:
             noise=add_tcp_noise(draw_noise(random), Random(keyed_integer(seed, "tcp"))),
             settings={name: random.choice(list(values)) if len(values) > 1 else values[0] for name, values in scenario.settings.items()},
             mutant=mutant,
+            # A majority, because only these runs check liveness.
             budget=budget or (QUORUM_SAFE if random.random() < 0.6 else UNLIMITED),
             uptime=UPTIME,
             persistence=scenario.persistence,

@@ -3,6 +3,8 @@
 A twin or an old disk does harm only if both histories get writes, and if another host then meets both.  So all clients write at once in
 each phase, the sides change between phases, and other hosts sometimes restart and forget what they have seen.  This follows Twins (Bano et
 al. 2021), with phases of several lengths in place of a protocol's rounds.
+
+The probabilities are judgements.  Most are near a half, because neither choice is known to find more, and each combination should be common.
 """
 
 from __future__ import annotations
@@ -44,11 +46,11 @@ def forks(ctx: Context) -> Iterator[Action] | None:
         at = _add_writes(ctx, plan, ctx.swarm.start, 0.1 * ctx.time_scale, random.randint(1, 2))
     faults = _choose_faults(ctx)
     disturbs = random.choice([0.0, 0.3, 0.6])
-    for _ in range(random.randint(2, 4)):
+    for _ in range(random.randint(2, 4)):  # the sides can change only from the second phase on
         gap = random.choice(_GAPS) * ctx.time_scale
         rounds = random.randint(1, 3)
-        end = _add_writes(ctx, plan, at + gap / 4, gap, rounds)
-        # The next fault keeps a twin only if it comes before this one ends.
+        end = _add_writes(ctx, plan, at + gap / 4, gap, rounds)  # a twin needs a moment to start
+        # The next fault keeps a twin only if it comes before this one ends.  The milliseconds below only fix that order.
         continues = isinstance(faults[0], Twin) and random.random() < 0.6
         duration = round(end - at + (0.001 if continues else 0.0), 4)
         plan += [Inject(round(at, 4), vary_fault(redraw_fork(fault, random, ctx.cast), duration=duration)) for fault in faults]

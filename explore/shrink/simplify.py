@@ -259,9 +259,9 @@ def _propose_faults(fault: Fault) -> Iterator[Fault]:
     if isinstance(fault, ConnectionReset | ConnectionDrop):
         if fault.connection:
             yield vary_fault(fault, connection=0)
-        for segment in range(min(fault.segment, 4)):
+        for segment in range(min(fault.segment, 4)):  # the first exchange of a connection; each attempt costs a run
             yield vary_fault(fault, segment=segment)
-    for duration in (0.0, 0.1, 0.2, 0.5, 1.0, 2.0):
+    for duration in (0.0, 0.1, 0.2, 0.5, 1.0, 2.0):  # round numbers around the usual timeouts
         if duration < fault.duration or (duration == 0.0 and fault.duration):
             yield vary_fault(fault, duration=duration)
     for name in fault.__struct_fields__:

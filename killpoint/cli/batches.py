@@ -39,10 +39,10 @@ LOOK_EVERY = 0.1
 """Seconds between checks for a stop request."""
 
 LAST_WORD, LAST_WORD_IF_INTERRUPTED = 5.0, 0.3
-"""Seconds that workers get to finish their current run when the time is up, and after Ctrl-C."""
+"""Seconds that workers get to finish their current run when the time is up, and after Ctrl-C.  They are judgements of a user's patience."""
 
 _ABANDONING = 1.5
-"""Further seconds in which workers can send their unfinished and their suspected schedules."""
+"""Further seconds in which workers can send their unfinished and their suspected schedules.  A worker notices within 0.2 s."""
 
 _CLOSING_SHARE = 0.8
 """The share of `LAST_WORD` in which a batch may run to its end, so that the finished batches after it count."""

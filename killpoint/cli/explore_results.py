@@ -145,7 +145,7 @@ class _Collector:
         """Run the schedules that the file lacks, up to `--examples` or until the limit is reached."""
         options = self._options
         campaign = campaign_of(options, limit.seconds)
-        missing = self._results.missing(options.seed, options.start, options.examples or 2**62, BATCH_SIZE)
+        missing = self._results.missing(options.seed, options.start, options.examples or 2**62, BATCH_SIZE)  # never reached
 
         def stop() -> bool:
             return self._look(interrupt) or limit.is_reached()

@@ -62,13 +62,16 @@ __all__ = ["MarkedSearch", "NotExploredError"]
 __tracebackhide__ = True  # pytest shows the user's frames only
 
 EXAMPLES, LEAST, SECONDS = 200, 5, 10.0
-"""By default a test runs `EXAMPLES` times.  A slow one stops after `SECONDS` of real time, once it has run `LEAST` times."""
+"""By default a test runs `EXAMPLES` times.  A slow one stops after `SECONDS`, once it has run `LEAST` times.
+
+The values are judgements.  A suite has many marked tests, so each gets less time than a search.
+"""
 
 SERVER_EXAMPLES, SERVER_LEAST = 50, 20
 """The same for a test with servers, whose runs are slower."""
 
 _SLOW_RUN = 0.1
-"""The real seconds per run from which shrinking is announced."""
+"""The real seconds per run from which shrinking is announced.  Some hundred runs then take long enough to look like a hang."""
 
 _SKIPS = (pytest.skip.Exception, pytest.xfail.Exception, unittest.SkipTest)
 _LEAK_REMEDY = "Set that state up in the test or in a fixture."
@@ -129,7 +132,7 @@ class MarkedSearch:
         self._options = options
         self._shared = shared
         self._explicit = explicit
-        name = sanitize_name(scenario.label())[:100] or "test"
+        name = sanitize_name(scenario.label())[:100] or "test"  # a file name has at most 255 bytes
         self._reporter = Reporter(scenario, options, name, flags="" if explicit else " --killpoint-all")
         self._examples = options.examples or examples
         if self._examples is None and options.profile != "default":

@@ -20,6 +20,7 @@ from .stand_ins import make_member, make_record_class
 __all__ = ["Decoder", "RestoreError", "from_json"]
 
 _MOST_CLASSES = 2000
+"""A real file has a few classes.  Each stand-in is compiled and kept, so the limit bounds the time and memory that a file can demand."""
 _EQUALITY = "_kp_equality"
 """The only compared field of a stand-in whose class has its own `__eq__`.  The writer has given equal instances the same number."""
 _CLASS_TAGS = {

@@ -44,7 +44,7 @@ def locked(path: Path) -> Iterator[None]:
         try:
             fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
-            holder = os.read(descriptor, 20).decode("ascii", "replace").strip()
+            holder = os.read(descriptor, 20).decode("ascii", "replace").strip()  # any pid is shorter
             raise ServiceError(f"{path.parent} is in use by process {holder or 'unknown'}: stop that one first") from None
         _write_pid(descriptor, path)
         yield

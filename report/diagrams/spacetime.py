@@ -56,6 +56,7 @@ __all__ = ["MissingTraceError", "run_title", "spacetime_fragment", "spacetime_ht
 
 _SCRIPTS = ("run.js", "text.js", "scenery.js", "drawing.js", "details.js", "page.js")
 _STATEMENT_ROWS = 200
+"""The most rows of a page's table of statements.  A page scrolls, so it shows far more than a terminal."""
 _FURTHER_EVENTS = 4
 """If more events of the evidence have no line of their own, as when equal hosts share one, their list is folded."""
 

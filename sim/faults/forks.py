@@ -102,7 +102,7 @@ class Twin(_Fork, frozen=True):
 
     @classmethod
     def draw(cls, random: Random, cast: Cast) -> Self:
-        """Draw a target, the two sides, the kind of copy, and a lifetime of 0.3 to 5 seconds."""
+        """Draw a target, the two sides, the kind of copy, and a lifetime of 0.3 to 5 seconds, which spans the usual election timeouts."""
         return redraw_fork(cls(target=target_of(random, cast), duration=duration_of(random, least=0.3, most=5.0)), random, cast)
 
     def describe(self) -> str:
@@ -143,7 +143,7 @@ def _end_twin(world: World, pair: Pair, action: int) -> None:
 def redraw_fork(fault: _Kind, random: Random, cast: Cast) -> _Kind:
     """Draw the kind of copy of a twin or a rollback again, and the sides of a twin.  Return any other fault unchanged."""
     changes: dict[str, object] = {}
-    if isinstance(fault, Twin):
+    if isinstance(fault, Twin):  # no kind is known to find more, so all are equally likely
         changes.update(peers=_draw_peers(random, cast, fault.target), apart=random.random() < 0.5, same_pid=random.random() < 0.5)
     if isinstance(fault, _Copy):
         changes.update(durable_only=random.random() < _DURABLE_SHARE)
@@ -174,7 +174,7 @@ class DiskRollback(_Fork, frozen=True):
 
     @classmethod
     def draw(cls, random: Random, cast: Cast) -> Self:
-        """Draw a target, the kind of copy, and its age from 0.1 to 3 seconds."""
+        """Draw a target, the kind of copy, and its age from 0.1 to 3 seconds, which spans one to many writes."""
         return redraw_fork(cls(target=target_of(random, cast), duration=duration_of(random, least=0.1, most=3.0)), random, cast)
 
     def describe(self) -> str:

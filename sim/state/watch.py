@@ -35,6 +35,7 @@ from .packages import is_user_module
 __all__ = ["Change", "StateWatch", "find_module", "list_standard_objects"]
 
 _DEPTH, _WIDTH = 5, 200
+"""The levels below a module, and the items of each container, that are watched.  They are judgements that bound the cost of each run."""
 _MODULE_OF = vars(type)["__module__"].__get__
 
 _Entry = tuple[Holder, str, int]

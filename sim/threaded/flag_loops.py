@@ -29,7 +29,7 @@ __all__ = ["LoopWatch", "QuietLines", "watch_start"]
 _MOST_THREADS = 16
 """An incarnation's later threads are not watched, because a server may start one for each request."""
 _LINES, _POLLS = 1000, 200
-"""The lines between two looks at a loop, and the number of polls for which they count."""
+"""The lines between two looks at a loop, and the number of polls for which they count.  A short loop polls once in about five lines."""
 _IDLE_ENTRIES = 50
 """How often in a row threads run unwatched before the line events are closed."""
 

@@ -45,8 +45,9 @@ SOURCES: tuple[Callable[[Context], Iterable[Candidate]], ...] = (
 _EVENTS = 8_000
 """The number of traced events beyond which no further run starts."""
 _LONGEST = 40_000
-"""The most events of a run that is traced at all."""
+"""The most events of a run that is traced at all.  A longer run is unshrunk, and tracing it would delay the report."""
 _WORK = 800_000
+"""The most work of the hosts' code that is recorded.  It costs a trial half of `_EVENTS`, so one further run fits."""
 _WORK_PER_EVENT = 200
 """The work of the hosts' code that costs a trial as much as one event."""
 _TRIALS = 8

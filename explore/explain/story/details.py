@@ -50,6 +50,7 @@ def weigh_effects(context: Context, recording: Recording) -> list[Detail]:
         if kind == "message" and (effect.index not in types or (effect.host, effect.index) in requests):
             kind = ""
         subject = types.get(effect.index) if kind == "message" else getattr(effect, "name", None)
+        # Three frames distinguish the callers of a shared helper.
         topic = effect.key if isinstance(effect, Decision) else (kind, effect.stack[:3], subject)
         details.append(Detail(effect, kind, topic, 0.0))
     counts = Counter(detail.topic for detail in details)
@@ -69,7 +70,7 @@ def weigh_effects(context: Context, recording: Recording) -> list[Detail]:
         elif isinstance(effect, Output) and detail.kind and effect.index in unsynced:
             details[place] = detail._replace(kind="file", topic=UNSYNCED, weight=2 * ITEM)
         elif detail.kind:
-            details[place] = detail._replace(weight=RARE / counts[detail.topic] ** 0.5)
+            details[place] = detail._replace(weight=RARE / counts[detail.topic] ** 0.5)  # the root keeps a few repeats in sight
     return details
 
 

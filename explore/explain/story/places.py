@@ -54,9 +54,11 @@ _ORDER = (
 )
 """The kinds of fact of a crash or a stall."""
 _PLACES, _PLACES_AFTER_REQUESTS = 4, 2
+"""The most places of a crash or a stall, which they explain, and of any other failure, whose requests need the room."""
 _PER_KIND = 2
 """The places of one kind that come before those of the next kind."""
 _OTHER_FUNCTIONS = 60
+"""The most names of further functions that ran.  A longer list would not narrow the search for the fault."""
 
 
 class Fact(NamedTuple):

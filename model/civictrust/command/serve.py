@@ -176,7 +176,7 @@ def _refuse_newer(data: Path) -> None:
 def _increment_incarnation(path: Path) -> int:
     """Increment and return the process's start count.  The count is only informational, so a damaged file or a full disk stops no start."""
     try:
-        count = int(path.read_bytes()[:20])
+        count = int(path.read_bytes()[:20])  # the digits of 64 bits
     except (FileNotFoundError, ValueError):
         count = 0
     with suppress(OSError):

@@ -41,7 +41,7 @@ _ITEMS_PER_STEP = 8
 """The items of a state that a run copies and fingerprints in the time of one search step."""
 
 _MOST_QUICK = 16
-"""The number of snapshots at which a quick step stops trying other values for placeholders."""
+"""The number of snapshots at which a quick step stops trying other values for placeholders.  It is a judgement that decides no verdict."""
 
 _SHOWN = 3
 

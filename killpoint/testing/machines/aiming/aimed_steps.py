@@ -135,7 +135,7 @@ class AimedSteps:
         steps: list[SurveyStep] = []
         with watch.watch():
             for place in range(count):
-                if self._writers or place >= count // 3:
+                if self._writers or place >= count // 3:  # rules that never write get their aims too
                     self._watch = watch
                 start, applied = len(list_choices()), session.applied
                 shares = [(list(self._writers), _FILLING)] if self._attempt.is_long_survey else []
@@ -211,6 +211,7 @@ class AimedSteps:
 
     def _list_reads(self, crashes: int) -> list[Shares]:
         """Return a row of reading steps, short enough that every row of `_outlast` fits into the run."""
+        # `_outlast` has four rows of reads and five other steps.  After a crash it has two of each, besides the injection.
         rows, others = 4 + 2 * crashes, 5 + 3 * crashes
         room = max((self._left - others) // rows, 1)
         return [[([name], 1.0), (self._readers, 1.0)] for name in self._readers[: min(room, _MOST_READS)]]
@@ -220,7 +221,7 @@ class AimedSteps:
         session, unit = self._session, self._fault.unit
         if seconds > AT_ONCE:
             yield from self._write_before(end, reads)
-            yield from self._wait(end - min(seconds / 4, unit) - session.now)
+            yield from self._wait(end - min(seconds / 4, unit) - session.now)  # late enough for a failover, with time for a call
             yield from self._write_before(end, reads)
         yield from self._wait(end + AT_ONCE - session.now)
         yield from reads  # before a write can hide a loss

@@ -26,7 +26,7 @@ from ...cluster import Cluster
 __all__ = ["Follower", "draw_followed", "restrict_scenario"]
 
 _PARTS = 4
-"""The parts into which a schedule is cut if rules may come between its actions."""
+"""The parts into which a schedule is cut if rules may come between its actions.  Each is a step, so most steps remain for the rules."""
 
 
 class Follower:

@@ -51,10 +51,11 @@ Injection: TypeAlias = tuple[Fault, Boundary | None]
 
 SEEDS = st.integers(0, 2**16)
 NUMBERS = 10_000
-"""The remainder of a variant by this is the number of its run."""
+"""The remainder of a variant by this is the number of its run.  Saved failures depend on the value."""
 QUIET, GUIDED = NUMBERS - 1, NUMBERS - 2
 """The numbers without noise that prefer the rules without faults.  Each step of a `GUIDED` run also has a direction (`directions.py`)."""
 _SEED_END = 2**63
+"""A schedule's seed is a signed integer of 64 bits."""
 _DIGITS = st.shared(st.binary(min_size=4, max_size=4).map(int.from_bytes))
 AFTER_READ_BACK = 0.1
 """The share of single faults that wait for the read-back, if the scenario has one."""

@@ -45,7 +45,7 @@ ENOUGH_PHASES = 16
 """After this many phases, Hypothesis no longer picks `hand_over` in a run.  Apps and servers get fewer."""
 
 NOISE = Noise(latency=2.0, loss=0.02, duplicate=0.05, reorder=0.1, tasks=0.1, disk=2.0, tcp=0.2)
-"""The noise of a run that starts with `noisy=True`."""
+"""The noise of a run that starts with `noisy=True`.  The values are judgements, and saved failures depend on them."""
 
 
 class StandardSteps(MachineCore):

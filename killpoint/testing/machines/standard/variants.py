@@ -48,7 +48,7 @@ _LASTING_PLANS = 4
 _LONG_SHARE, _HAND_OVER_SHARE = 0.5, 0.25
 """The share of the steps that is reserved for `run_long` and for `hand_over`, until they have played enough."""
 _OWN_SHARE = 1 / 3
-"""The share of the other steps that is reserved for the user's rules."""
+"""The share of the other steps that is reserved for the user's rules.  Like the other shares here, it is a judgement."""
 _SWARM_ONE_IN = 3
 """One run in this many reserves none for them.  Some bugs show only while a rule stays disabled."""
 
