@@ -213,6 +213,21 @@ def test_a_violation_counts_although_a_range_depends_on_the_run(tmp_path):
 
 
 @pytest.mark.usefixtures("only_aimed")
+def test_a_rule_that_sees_the_damage_of_a_fault_within_it_fails(tmp_path):
+    class Checking(Loser):
+        nothing_is_lost = None
+
+        @rule()
+        def save(self):
+            super().save(1)
+            self.cluster.advance(1.0)  # the bank restarts
+            super().nothing_is_lost()
+
+    with pytest.raises(AssertionError, match="coins were lost"):
+        search(Checking, tmp_path, 30)
+
+
+@pytest.mark.usefixtures("only_aimed")
 @pytest.mark.parametrize("limit", [7, 50])
 def test_no_aimed_run_exceeds_the_step_count_or_skips_the_overridden_check(limit, tmp_path):
     class Counted(Saver):

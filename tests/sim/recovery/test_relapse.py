@@ -115,7 +115,11 @@ def test_a_mask_that_returns_within_the_round_after_an_idle_timeout_is_unknown()
 
 
 def test_a_host_that_has_lost_its_disk_may_be_ejected_again_and_again():
-    assert summarize(play(errors=10, seconds=60.0, others=[Inject(1.0, faults.DiskLoss("n1", duration=0.1))])) == []
+    loss = Inject(1.0, faults.DiskLoss("n1", duration=0.1))
+    call = Call(1.3, "c1", "ask")  # the first call after a start succeeds, and as a probe it would end the check
+    record = play(errors=10, seconds=60.0, others=[loss, call])
+    assert summarize(record) == []
+    assert "could not be shown that the recovery lasts" in record.marks[RECOVERY].reason
 
 
 def test_a_relapse_that_needs_no_fault_is_unknown():
