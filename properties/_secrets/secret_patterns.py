@@ -94,9 +94,10 @@ _EXPRESSION = re.compile(r"[A-Za-z_.]+")
 _DOTTED_NAME = re.compile(r"[A-Za-z_]\w*(?:\.[A-Za-z_]\w*)*")
 _MODULE_NAMES = ("auth", "authtoken", "credentials")
 """The names of secrets that are also common names of modules.  `api.token` and `db.password` are settings."""
-_PAIR_START = re.compile(r"""\(['"][\w.]*\Z""")
-_LONGEST_PREFIX = 200
-"""The characters before a name that may belong to its dotted path.  The limit keeps the search linear."""
+_DOTTED_ITEM = re.compile(r"""['"][a-z_]\w*(?:\.[A-Za-z_]\w*)+['"]""")
+_BRACKET = re.compile(r"[][(){}]")
+_NEIGHBOURHOOD = 200
+"""The characters on each side of a name in which the other items of its list are read.  The limit keeps the search linear."""
 _OPERAND = re.compile(r"[A-Za-z_][\w.]*[:`]")
 """A variable at the end of a condition, in a statement or in a story."""
 _CODE = re.compile(r"-?(?:self|cls)\.[A-Za-z_]|(?:Annotated|Optional)\[|[A-Za-z]+\|None\b")
@@ -270,10 +271,14 @@ def _names_code(text: str, name: re.Match[str], separator: re.Match[str], quoted
         return False
     if not separator["comma"]:
         return separator["sign"] in ("=", "!=") and text.startswith('"."', quoted.end() - 1)
-    if _PAIR_START.search(text, max(name.start() - _LONGEST_PREFIX, 0), name.start()) and text.startswith(")", quoted.end()):
-        return False  # a setting, such as `("http.auth", "a_phrase")`
-    is_dotted = text.endswith(".", 0, name.start()) or "." in value
-    return is_dotted and name[0].lower().endswith(_MODULE_NAMES)
+    if not name[0].endswith(_MODULE_NAMES):
+        return False
+    before = _BRACKET.split(text[max(name.start() - _NEIGHBOURHOOD, 0) : name.start()])[-1]
+    after = _BRACKET.split(text[name.start() : name.start() + _NEIGHBOURHOOD])[0]
+    if "," not in before and text.startswith(")", quoted.end()):
+        return False  # a setting, such as `("http.auth", "a.long.phrase")`
+    # A command or a message has one dotted name, as in `("put", "http.auth", "a_phrase")`.
+    return len(_DOTTED_ITEM.findall(before + after)) > 1
 
 
 def _match_bare_value(text: str, name: re.Match[str], separator: re.Match[str]) -> re.Match[str] | None:
