@@ -52,21 +52,24 @@ def match_result(expected: Any, recorded: Value, bound: Bindings, *, is_loose: b
                 yield bound
             else:
                 yield from _match_pairs(zip(expected, recorded, strict=True), bound, is_loose)
-    elif not is_atomic(kind) and (names := _list_record_fields(kind)) is not None:
-        yield from _match_record({name: getattr(expected, name) for name in names}, kind, recorded, bound, is_loose)
+    elif not is_atomic(kind) and (names := list_fields(kind)) is not None:
+        yield from _match_record(expected, names, recorded, bound, is_loose)
     elif expected == recorded or (expected.value if isinstance(expected, Enum) else str(expected)) == recorded:
         yield bound
+    elif (names := _list_library_fields(kind)) is not None:
+        yield from _match_record(expected, names, recorded, bound, is_loose)
 
 
-def _list_record_fields(kind: Any) -> tuple[str, ...] | None:
-    """Return the names of the fields of a record, an attrs class or a pydantic model, or None."""
+def _list_library_fields(kind: Any) -> tuple[str, ...] | None:
+    """Return the names of the fields of an attrs class or a pydantic model, or None."""
     if hasattr(kind, "__attrs_attrs__"):
         return tuple(field.name for field in kind.__attrs_attrs__)
-    return tuple(kind.model_fields) if hasattr(kind, "model_dump") else list_fields(kind)
+    return tuple(kind.model_fields) if hasattr(kind, "model_dump") else None
 
 
-def _match_record(fields: dict[str, Any], kind: type, recorded: Value, bound: Bindings, is_loose: bool) -> Iterator[Bindings]:
-    if type(recorded).__name__ == kind.__name__ and list_fields(type(recorded)) == tuple(fields):
+def _match_record(expected: object, names: tuple[str, ...], recorded: Value, bound: Bindings, is_loose: bool) -> Iterator[Bindings]:
+    kind, fields = type(expected), {name: getattr(expected, name) for name in names}
+    if type(recorded).__name__ == kind.__name__ and list_fields(type(recorded)) == names:
         yield from _match_pairs([(value, getattr(recorded, name)) for name, value in fields.items()], bound, is_loose)
     elif type(recorded) is tuple:
         for form in (fields, tuple(fields.values()), (kind.__qualname__, *fields.values())):
