@@ -9,11 +9,10 @@ import sys
 from collections import deque
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from copy import copy
 from enum import Enum
 from functools import lru_cache
 from types import CodeType, FunctionType, ModuleType
-from typing import Any, TypeGuard
+from typing import Any, NamedTuple, TypeGuard
 from weakref import WeakKeyDictionary
 
 from ...values.kinds import SCALARS
@@ -21,8 +20,22 @@ from .calls import list_refusal_names
 
 __all__ = ["References", "is_installed", "is_standard", "list_named_errors"]
 
-_CHANGED: WeakKeyDictionary[type, dict[str, tuple[Any, Any]]] = WeakKeyDictionary()
-"""By class and name, each shared container that a method has changed, with its first items.  A change outlasts its check."""
+_CONTAINERS = (dict, list, set, deque)
+
+
+class _Change(NamedTuple):
+    """A shared container that the variable `name` leads to, with its first items."""
+
+    name: str
+    container: Any
+    items: Any
+
+
+_CHANGED: WeakKeyDictionary[type, dict[int, _Change]] = WeakKeyDictionary()
+"""By class and address, each shared container that a method has changed.  A change outlasts its check."""
+
+_LATEST: WeakKeyDictionary[type, dict[int, _SharedData]] = WeakKeyDictionary()
+"""By class and address, the shared data of the latest check.  Comparing a large table is much faster than walking it for each run."""
 
 
 @lru_cache(maxsize=1024)
@@ -43,8 +56,47 @@ def list_named_errors(kind: type, function: str) -> set[type]:
     return {value for _, value in _list_variables(method) if _is_error(value)} if isinstance(method, FunctionType) else set()
 
 
-def _is_error(value: object) -> TypeGuard[type]:
-    return isinstance(value, type) and issubclass(value, BaseException)
+def _has_type(value: object, kinds: Any) -> bool:
+    """Check a type without reading `__class__`, which makes a lazy proxy load its object."""
+    return issubclass(type(value), kinds)
+
+
+def _is_error(value: Any) -> TypeGuard[type]:
+    return _has_type(value, type) and issubclass(value, BaseException)
+
+
+class _SharedData:
+    """The objects that one variable leads to, through containers and instances of the user's classes.
+
+    Attributes:
+        code: The classes and functions among them.
+    """
+
+    def __init__(self, root: object) -> None:
+        self._root = root  # the reference keeps its id from being reused
+        self._containers: list[Any] = []
+        self.code: list[object] = []
+        seen = set()
+        pending: list[Any] = [root]
+        for value in pending:  # the list grows
+            if type(value) in SCALARS or id(value) in seen:
+                continue
+            seen.add(id(value))
+            if _has_type(value, _CONTAINERS):
+                self._containers.append(value)
+                pending += value.values() if isinstance(value, dict) else value
+            elif _has_type(value, type | FunctionType):
+                self.code.append(value)
+            elif not _has_type(value, Enum | ModuleType) and not is_installed(type(value)):
+                with suppress(Exception):  # it has slots, or is a proxy
+                    pending.append(object.__getattribute__(value, "__dict__"))
+        self._items = list(map(_copy_items, self._containers))
+
+    def list_changes(self) -> list[tuple[Any, Any]]:
+        """Return each changed container with its first items.  Without a change, that costs about 50 ns for each container."""
+        if _is_equal(self._containers, self._items):
+            return []
+        return [pair for pair in zip(self._containers, self._items, strict=True) if not _is_equal(*pair)]
 
 
 class References:
@@ -62,53 +114,69 @@ class References:
         self.changed = _CHANGED.setdefault(kind, {})
         self._modules = {base.__module__ for base in kind.__mro__ if not is_standard(_find_file(base))}
         self._visited: dict[int, object] = {}
-        self._shared: dict[str, tuple[Any, Any]] = {}
-        with suppress(RecursionError):  # shared data may be nested without limit
+        self._earlier = _LATEST.get(kind, {})
+        self._shared: dict[int, tuple[str, _SharedData]] = {}
+        with suppress(RecursionError):  # functions may name each other without limit
             self._visit(kind.__name__, kind, is_own=True)
+        _LATEST[kind] = {address: data for address, (_, data) in self._shared.items()}
 
     def _visit(self, name: str, value: Any, *, is_own: bool) -> None:
-        value = value.__func__ if isinstance(value, staticmethod | classmethod) else value
-        value = value.fget if isinstance(value, property) else value
+        value = value.__func__ if _has_type(value, staticmethod | classmethod) else value
+        value = value.fget if _has_type(value, property) else value
         if type(value) in SCALARS or id(value) in self._visited:
             return
         if _is_error(value):
             (self.errors if is_own else self.reachable).update(list_refusal_names(value))
             return
         self._visited[id(value)] = value
-        value = inspect.unwrap(value) if isinstance(value, FunctionType) else value
-        if isinstance(value, type | FunctionType):
-            is_own = value.__module__ in self._modules
-            if is_own or not is_installed(value):
-                for inner in _list_attributes(value) if isinstance(value, type) else _list_variables(value):
-                    self._visit(*inner, is_own=is_own)
-            elif value.__module__ != "builtins" and (library := sys.modules.get(value.__module__)):
-                self.reachable.update(name for name, item in list(vars(library).items()) if _is_error(item))
-        elif isinstance(value, dict | list | set | deque):
-            self._shared[name] = value, copy(value)
-            for place, item in enumerate(list(value.values() if isinstance(value, dict) else value)):
-                if type(item) not in SCALARS:
-                    self._visit(f"item {place} of {name}", item, is_own=False)
-        elif not isinstance(value, Enum | ModuleType) and not is_installed(type(value)) and hasattr(value, "__dict__"):
-            self._visit(name, vars(value), is_own=False)
+        value = inspect.unwrap(value) if type(value) is FunctionType else value
+        if not _has_type(value, type | FunctionType):
+            self._visit_data(name, value)
+            return
+        is_own = value.__module__ in self._modules
+        if is_own or not is_installed(value):
+            for inner in _list_attributes(value) if isinstance(value, type) else _list_variables(value):
+                self._visit(*inner, is_own=is_own)
+        elif value.__module__ != "builtins" and (library := sys.modules.get(value.__module__)):
+            self.reachable.update(name for name, item in list(vars(library).items()) if _is_error(item))
+
+    def _visit_data(self, name: str, value: object) -> None:
+        data = self._earlier.get(id(value))
+        if data is None or data.list_changes():
+            data = _SharedData(value)
+        self._shared[id(value)] = name, data
+        for code in data.code:
+            self._visit(name, code, is_own=False)
 
     def note_changes(self) -> None:
         """Add the shared containers that have changed since the start of this check to `changed`."""
-        for name, (container, items) in self._shared.items():
-            with suppress(Exception):  # the items may be arrays
-                if container != items:
-                    self.changed.setdefault(name, (container, items))
+        for name, data in self._shared.values():
+            for container, items in data.list_changes():
+                self.changed.setdefault(id(container), _Change(name, container, items))
 
     @contextmanager
     def undo_changes(self) -> Iterator[None]:
         """Give the changed containers their first items during the block."""
-        present = [(container, copy(container)) for container, _ in self.changed.values()]
+        present = [(change.container, _copy_items(change.container)) for change in self.changed.values()]
         try:
-            for container, items in self.changed.values():
-                _refill(container, items)
+            for change in self.changed.values():
+                _refill(change.container, change.items)
             yield
         finally:
             for container, items in present:
                 _refill(container, items)
+
+
+def _copy_items(container: Any) -> Any:
+    """Return a container's items in its built-in type.  A subclass may be read-only, or have another constructor."""
+    return next(kind for kind in _CONTAINERS if isinstance(container, kind))(container)
+
+
+def _is_equal(one: object, other: object) -> bool:
+    try:
+        return bool(one == other)
+    except Exception:  # noqa: BLE001  # an array has replaced another
+        return False
 
 
 def _refill(container: Any, items: Any) -> None:
@@ -129,7 +197,7 @@ def _find_file(value: Any) -> str:
 def _list_attributes(kind: type) -> Iterator[tuple[str, object]]:
     for base in kind.__mro__[:-1]:  # `super()` reaches the overridden methods too
         for name, value in list(vars(base).items()):
-            if isinstance(value, FunctionType) or not name.endswith("_"):
+            if type(value) is FunctionType or not name.endswith("_"):
                 yield f"{base.__name__}.{name}", value
 
 
@@ -137,11 +205,11 @@ def _list_variables(function: FunctionType) -> Iterator[tuple[str, object]]:
     """Yield the name and the value of each global, free variable and default argument, and of the attributes of modules."""
     names = dict.fromkeys(_list_names(function.__code__))
     for name in names:
-        value = function.__globals__.get(name, vars(builtins).get(name))
+        value: Any = function.__globals__.get(name, vars(builtins).get(name))
         yield name, value
-        if isinstance(value, ModuleType):
+        if _has_type(value, ModuleType):
             wanted = type if is_standard(_find_file(value)) else object  # `sys.modules` is not the model's
-            yield from ((f"{name}.{each}", found) for each in names if isinstance(found := vars(value).get(each), wanted))
+            yield from ((f"{name}.{each}", found) for each in names if _has_type(found := vars(value).get(each), wanted))
     for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
         with suppress(ValueError):  # the variable is not assigned
             yield name, cell.cell_contents

@@ -408,10 +408,9 @@ class Runner:
 
     def reject_unrepeatable(self, snapshot: Snapshot, request: Request, answers: str) -> NoReturn:
         """Raise the `SpecificationError` for two new instances that answer the same calls differently."""
-        name = next(iter(self.references.changed), None)
-        cause = f"The model changes {name}, which all instances share: create the state in __init__"
-        if name is None:
-            cause = f"Create all state in __init__, and {_CHOICE_ADVICE}"
+        cause = f"Create all state in __init__, and {_CHOICE_ADVICE}"
+        if change := next(iter(self.references.changed.values()), None):
+            cause = f"The model changes {change.name}, which all instances share: create the state in __init__"
         self.reject(snapshot, request, f"{answers} on two new instances after the same calls.  {cause}")
 
     def reject(self, snapshot: Snapshot, request: Request, problem: str, place: str | None = None) -> NoReturn:

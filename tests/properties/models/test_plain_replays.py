@@ -382,6 +382,33 @@ def test_an_object_of_attrs_or_pydantic_matches_its_dict(package):
     assert [judge(answer_with([kind(row=1)]), ("get", None, ((("row", row),),))).status for row in (1, 2)] == ["valid", "invalid"]
 
 
+def test_a_table_that_other_code_changes_between_checks_is_no_fault():
+    prices = {"seat": {"cents": 5}}
+
+    class Prices:
+        def quote(self):
+            return prices["seat"]["cents"]
+
+    for cents in (5, 5, 6):
+        prices["seat"]["cents"] = cents
+        assert judge(Prices, ("quote", None, cents)).status == "valid"
+
+
+def test_a_table_that_an_earlier_check_has_only_read_is_still_watched():
+    stock = {"hall": {"seats": 9}}
+
+    class Hall:
+        def count(self):
+            return stock["hall"]["seats"]
+
+        def book(self):
+            stock["hall"]["seats"] -= 1
+
+    assert judge(Hall, ("count", None, 9)).status == "valid"
+    with pytest.raises(SpecificationError, match="changes stock, which all instances share"):
+        judge(Hall, ("book", None, None), ("count", None, 8))
+
+
 def test_a_model_that_fails_on_a_converted_argument_names_keep_types():
     class Size(enum.Enum):
         SMALL = 1
