@@ -211,6 +211,12 @@ def _get_attempt(use: str) -> Attempt:
     return attempt
 
 
+def _format_option(option: object) -> str:
+    """Return the text by which the options of a set are sorted.  Only its attributes may distinguish an instance."""
+    attributes = getattr(option, "__dict__", None)
+    return render(option if attributes is None else (option, attributes), full=True)
+
+
 def any_of(options: Iterable[_Option]) -> _Option:
     """Return one of the options, in a method of a model.  The system may take any of them.
 
@@ -228,7 +234,7 @@ def any_of(options: Iterable[_Option]) -> _Option:
         raise ValueError("any_of() needs at least one option")
     is_set = isinstance(options, AbstractSet)
     if is_set:  # its order depends on the hash seed and on addresses, and this formatting is not the model's
-        Context().run(listed.sort, key=lambda option: render((option, getattr(option, "__dict__", None)), full=True))
+        Context().run(listed.sort, key=_format_option)
     index = attempt.pick(listed)
     attempt.picks.append((index, listed[index] if is_set else None))
     return listed[index]
