@@ -313,3 +313,35 @@ def test_a_scenario_without_operations_gets_aimed_faults(tmp_path):
             self.cluster.advance(0.3)
 
     assert "pause" in search(Waiting, tmp_path, 4)["struck"]
+
+
+@pytest.mark.usefixtures("only_aimed")
+def test_a_fault_that_an_invariant_meets_at_once_is_not_taken_for_unrepeatable_steps(tmp_path):
+    class Prompt(Saver):
+        nothing_is_lost = None
+
+        @invariant()
+        def survives_a_kill(self):
+            """Fail only if a fault that was armed in the latest step strikes within these calls."""
+            armed = getattr(self.cluster.schedule.actions[-1], "boundary", None) if self.cluster.schedule.actions else None
+            try:
+                for _ in range(RARE):
+                    self.cluster.call("deposit", 1)
+            except Unknown:
+                assert armed is None, "the fault has struck"
+
+    with pytest.raises(AssertionError, match="the fault has struck"):
+        search(Prompt, tmp_path, 8)
+
+
+@pytest.mark.usefixtures("only_aimed")
+def test_an_assumption_that_every_long_sequence_of_rules_breaks_does_not_fail_the_test(tmp_path):
+    class Picky(Saver):
+        nothing_is_lost = None
+
+        @rule()
+        def save(self):
+            assume(not self.saved)
+            self.saved = 1
+
+    assert "1 schedule" in search(Picky, tmp_path, 1)["summary"]

@@ -20,10 +20,12 @@ from ....explore.nemeses.single_faults.cases import OUTAGE_SECONDS, interleave
 from ....sim.fault import AT_ONCE, Fault
 from ....sim.machine import Machine
 from ....sim.record import Record
+from ....sim.scenario.keys import is_read
 from ....sim.schedule import Boundary, Call
 from ...hypothesis_adapter.examples import feed_choices, list_choices
 from ...hypothesis_adapter.rules import GivenStep, Shares, list_strategies
 from ..runs.core import MachineCore
+from ..runs.members import keeps_rule
 from ..runs.step_log import StepLog
 from .aim_survey import AimSurvey
 from .aimed_fault import AimedFault, label_attempt
@@ -43,6 +45,8 @@ _EXPOSED = 0.6
 """The most steps of a survey, as a part of all.  The others show the damage of a fault."""
 _FILLING = 0.8
 """The share of a long survey's steps that goes to rules which have written.  The others may still find out that a rule writes."""
+_FILLED = 0.8
+"""The part of a filling run's steps that write.  Of Hypothesis's 50 steps, that leaves ten for a fault and its reads."""
 _MOST_READS = 4
 """The most reading steps in a row.  With two keys, four random reads miss a key once in 16 times."""
 _LAST_STEPS = 8
@@ -116,6 +120,8 @@ class AimedSteps:
             self._writers, self._readers = list(survey.writers), list(survey.readers)
             for step in survey.steps[: self._attempt.steps]:
                 yield from self._repeat(step)
+        if self._attempt.fills:
+            yield from self._fill()
         if aim is not None:
             yield from self._play_fault(aim)
         # A further write would hide the effect of a late message from the final operations.
@@ -158,7 +164,7 @@ class AimedSteps:
         """Return True unless the actions from this position on are calls that probably change nothing."""
         operations = self._session.operations
         _, reads = divide_operations(operations)
-        harmless = [name for name, spec in operations.items() if spec.final or spec in reads]
+        harmless = [name for name, spec in operations.items() if spec.final or spec in reads or is_read(spec)]
         actions = self._session.schedule.actions[since:]
         return not all(isinstance(action, Call) and action.operation in harmless for action in actions)
 
@@ -168,15 +174,23 @@ class AimedSteps:
         yield step.direction
         feed_choices(())
 
+    def _fill(self) -> _Steps:
+        """Yield writing steps.  The user's rules come first, because the long runs of `explore` repeat the standard calls."""
+        self._is_repeating = False
+        own = [name for name in self._writers if not keeps_rule(type(self._machine), name)]
+        for _ in range(int(self._left * _FILLED)):
+            yield [(own, 1.0), (self._writers, 1.0)]
+
     # -- the fault --------------------------------------------------------------------------------
 
     def _play_fault(self, aim: Aim) -> _Steps:
         """Inject the fault, and write and read until the system should have recovered."""
         session, seconds = self._session, self._fault.seconds
         assert self._fault.fault is not None
-        number = session.applied
+        number = self._action = session.applied  # an invariant can meet the fault before the next step is chosen
         yield _make_injection(self._fault.fault, aim.boundary)
-        self._action = number if session.applied > number else None
+        if session.applied == number:  # the limits of the mix have refused it
+            self._action = None
         began = session.now
         if self._attempt.survey is not None and aim.kind is not AimKind.BETWEEN:
             yield from self._reach(aim, self._attempt.survey.steps[aim.step])

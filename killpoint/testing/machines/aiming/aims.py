@@ -1,7 +1,8 @@
 """The faults that a search can aim at the steps of a machine, and the order in which it tries them.
 
 A **survey** is a run whose first steps have no fault.  It lists the **aims** that fit those steps, and keeps the choices that Hypothesis
-has made for each step.  An **aimed run** gives the engine the same choices up to one aim, and injects its fault.
+has made for each step.  An **aimed run** gives the engine the same choices up to one aim, and injects its fault.  A **filling run** gives
+nearly all its steps to the rules that have written in a survey, because no survey passes a threshold of more than about 25 writes.
 """
 
 from __future__ import annotations
@@ -25,6 +26,9 @@ _SURVEY_STEPS = (15, 15, 28)
 
 _TURNS_PER_SURVEY = 9
 """A survey is followed by eight aimed runs.  They cover the new points of most surveys, and another survey reaches other states."""
+
+_FILLING_TURN, _TURNS_PER_FILLING = 2, 2 * _TURNS_PER_SURVEY
+"""A filling run comes early, but after a survey's most promising aim.  It costs as much as two or three others, so it is rare."""
 
 
 class AimKind(Enum):
@@ -115,6 +119,7 @@ class Attempt(NamedTuple):
         aim: None for a survey that ends without a fault.
         survey: None if the run is itself a survey.  It then has `steps` steps before its fault.
         listed: The names and kinds of the aims that are known now.
+        fills: Whether it is a filling run, whose fault comes after its writes.
     """
 
     aim: Aim | None
@@ -122,6 +127,7 @@ class Attempt(NamedTuple):
     survey: Survey | None
     steps: int
     listed: Sequence[tuple[str, AimKind]]
+    fills: bool = False
 
     @property
     def is_long_survey(self) -> bool:
@@ -161,14 +167,17 @@ class AimChooser:
     def choose(self, turn: int) -> Attempt:
         """Return the attempt of a turn, and count it as tried."""
         listed = [(aim.name, aim.kind) for aim in (*self._between, *self._aims)]
+        if self.may_repeat and self._survey is not None and turn % _TURNS_PER_FILLING == _FILLING_TURN:
+            return Attempt(*self._take_between(), self._survey, 0, listed, fills=True)
         if self.may_repeat and self._aims and turn % _TURNS_PER_SURVEY:
             aim, tries = self._take_least_tried(self._aims)
             return Attempt(aim, tries, self._survey, aim.step, listed)
         steps = _SURVEY_STEPS[self._planned_surveys % len(_SURVEY_STEPS)]
         self._planned_surveys += 1
-        if not self._between:
-            return Attempt(None, 0, None, steps, listed)
-        return Attempt(*self._take_least_tried(self._between), None, steps, listed)
+        return Attempt(*self._take_between(), None, steps, listed)
+
+    def _take_between(self) -> tuple[Aim | None, int]:
+        return self._take_least_tried(self._between) if self._between else (None, 0)
 
     def _take_least_tried(self, aims: Sequence[Aim]) -> tuple[Aim, int]:
         """Return an aim with its earlier tries.  An untried line of code comes before an untried state at another."""

@@ -63,7 +63,7 @@ BATCH = 9
 """From its tenth example on, Hypothesis mutates earlier ones.  About one in six of those repeats a run, and runs are expensive."""
 
 _PLANNED_EXAMPLES = 10
-"""The most examples of a batch that get its schedule or its aimed fault.  That may be the very reason why `assume` rejects them."""
+"""The most examples of a batch that get its plan.  Its schedule, fault or preferred rules may be the reason why `assume` rejects them."""
 
 TARGETED_BATCH = 100
 """`hypothesis.target` works by mutation, so a machine that calls it gets larger batches."""
@@ -94,10 +94,10 @@ class MachineRun:
     """The decision for each example by its digits.  Hypothesis calls a test flaky unless equal choices have equal effects."""
 
     def begin_example(self, digits: int) -> None:
-        """Give an example the batch's schedule or its guide, unless too many have been rejected."""
+        """Give an example the batch's plan and its guide, unless too many have been rejected."""
         is_planned = self._is_planned.setdefault(digits, len(self._is_planned) < _PLANNED_EXAMPLES and not self.is_unrepeatable)
         self.guide = self.make_guide(digits) if self.make_guide is not None and is_planned else None
-        if not is_planned and self.plan is not None and self.plan.follows:
+        if not is_planned:
             self.plan = None
 
     def stop_repeating(self, check: str) -> None:
