@@ -56,6 +56,11 @@ def list_functions(kind: type[RuleBasedStateMachine]) -> list[Function]:
     return [each.function for each in setup.rules] + [each.function for each in setup.invariants]
 
 
+def has_invariants(kind: type[RuleBasedStateMachine]) -> bool:
+    """Return True if a machine has an `@invariant`."""
+    return bool(kind.setup_state().invariants)
+
+
 def postpone_initializers(machine: RuleBasedStateMachine, first: str) -> Callable[[], None]:
     """Hold back every `@initialize` rule but the one named `first`.  Return the function that releases them."""
     pending = machine._initialize_rules_to_run

@@ -31,7 +31,8 @@ class ClusterMachine(StandardSteps, BaseMachine):
     fault ends after `longest` at the latest, and does nothing to a host that the mix spares.
 
     Half of a search's work goes to the schedules of `explore`, with your invariants after each action.  Without rules of your own, nearly
-    all does, and none if only your rules write.  Hypothesis draws the steps of the other runs.
+    all does, and none if only your rules write.  A fifth does if only your rules check anything.  Hypothesis draws the steps of
+    the other runs.
 
     `follow_schedule`, `inject_at`, `hand_over` and `run_long` leave out the faults and calls of a rule that is overridden or removed.
     Without the standard `inject_background`, the machine injects only the kinds of fault in the mix.

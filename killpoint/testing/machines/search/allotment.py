@@ -23,7 +23,7 @@ from ....explore.nemeses.director.calls import divide_operations
 from ....explore.nemeses.selection import requested
 from ....explore.nemeses.shares import UNMEASURED, Allocator, Share
 from ....explore.support.options import current
-from ...hypothesis_adapter.rules import list_initializers
+from ...hypothesis_adapter.rules import has_invariants, list_initializers
 from ..aiming.aimed_fault import NEMESES, list_aims_between
 from ..aiming.aims import AimChooser, AimKind, Attempt
 from ..runs.core import MachineCore
@@ -78,6 +78,8 @@ def choose_shares(kind: type[MachineCore], *, may_aim: bool = True) -> dict[str,
     shares = {row: share for row, share in shares.items() if applies[row]}
     if is_explored:
         shares[EXPLORED] = sum(shares.values())
+        if not _checks_without_rules(kind):  # the larger share goes where a wrong answer can fail
+            shares[EXPLORED], shares[MIXED] = shares[MIXED], shares[EXPLORED]
     return shares
 
 
@@ -92,6 +94,12 @@ def _keeps_writes(kind: type[MachineCore]) -> bool:
     writes, _ = divide_operations(kind.scenario.mutant(kind.mutant).operations())
     kept = list_standard_operations(kind)
     return has_all_calls(kind) or any(spec.name in kept for spec in writes)
+
+
+def _checks_without_rules(kind: type[MachineCore]) -> bool:
+    """Return True if a property or an invariant judges the runs in which no rule of the user's takes a step."""
+    scenario = kind.scenario.mutant(kind.mutant)
+    return bool(scenario.properties or scenario.liveness) or has_invariants(kind)
 
 
 def _list_aim_kinds(kind: type[MachineCore]) -> list[AimKind]:
