@@ -127,6 +127,7 @@ def test_commands_do_not_use_an_old_leader_that_no_restored_node_reaches(tmp_pat
 @pytest.mark.smoke
 def test_one_restored_node_stops_an_old_majority(tmp_path):
     with cluster(tmp_path / "cluster") as made:
+        made.until_well()  # A checkpoint needs only a majority, and a node that is still empty would adopt the new epoch.
         assert made.run("checkpoint", tmp_path / "backup").code == 0
         for name in MEMBERS:
             made.kill(name)
