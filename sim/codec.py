@@ -26,6 +26,7 @@ import platform
 import stat
 from collections.abc import Mapping
 from datetime import UTC, datetime
+from difflib import get_close_matches
 from functools import cache
 from itertools import count
 from pathlib import Path
@@ -544,7 +545,9 @@ class _Decoder:
         name = fields.pop("fault")
         kind = find_kind(name) if isinstance(name, str) else None
         if kind is None:
-            raise ValueError(f"unknown fault {str(name)[:40]!r}; known are {', '.join(sorted(Fault.registry))}")
+            shown = str(name)[:40]
+            similar = get_close_matches(shown, Fault.registry, n=5, cutoff=0)  # all fifty would bury the one that was meant
+            raise ValueError(f"unknown fault {shown!r}; known are {', '.join(similar)} and the others on the manual's page Faults")
         at = msgspec.convert(fields.pop("at", None), float)
         key = fields.pop("choice_key", None)
         if key is not None and (type(key) is not int or not 0 <= key < 1e9):

@@ -173,6 +173,7 @@ WRONG = [
     ('"arguments": {"value": 1}', '"arguments": {"value": {"a": 1}}', 15, "action 0: a JSON object is not allowed here"),
     ('{"at": 0.2', '{"at": 0.05', 16, "action 1 is at 0.05 s, before the one above it at 0.1 s: times must not go backwards"),
     ('"fault": "kill"', '"fault": "flood"', 16, "action 1: unknown fault 'flood'; known are "),
+    ('"fault": "kill"', '"fault": "powerloss"', 16, "action 1: unknown fault 'powerloss'; known are power-loss, "),
     ('"fault": "kill"', '"fault": ["kill"]', 16, "action 1: unknown fault"),
     ('"target": "n1", "duration"', '"aim": "n1", "duration"', 16, "action 1: fault kill has no field 'aim'; it has "),
     ('"target": "n1", "duration"', '"duration"', 16, "action 1: Object missing required field `target`"),
