@@ -317,6 +317,8 @@ def test_a_scenario_without_operations_gets_aimed_faults(tmp_path):
 
 @pytest.mark.usefixtures("only_aimed")
 def test_a_fault_that_an_invariant_meets_at_once_is_not_taken_for_unrepeatable_steps(tmp_path):
+    failing = []
+
     class Prompt(Saver):
         nothing_is_lost = None
 
@@ -328,10 +330,13 @@ def test_a_fault_that_an_invariant_meets_at_once_is_not_taken_for_unrepeatable_s
                 for _ in range(RARE):
                     self.cluster.call("deposit", 1)
             except Unknown:
+                if armed is not None:
+                    failing.append(self.cluster.schedule.actions)
                 assert armed is None, "the fault has struck"
 
     with pytest.raises(AssertionError, match="the fault has struck"):
         search(Prompt, tmp_path, 8)
+    assert failing[0] == failing[-1], "the first failure was discarded"
 
 
 @pytest.mark.usefixtures("only_aimed")

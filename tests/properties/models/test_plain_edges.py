@@ -9,6 +9,7 @@ from test_plain_classes import BOOK, LOST, LongTaken, Rooms, Taken, judge
 
 from killpoint import Recorder, any_of, any_value
 from killpoint.properties import Linearizable, SpecificationError
+from killpoint.properties.models.plain.instances import InstanceCopier
 
 
 class Color(Enum):
@@ -64,6 +65,11 @@ def test_a_bounded_deque_forgets_its_oldest_item_in_every_copy_of_a_model(others
     before = [("admit", user, True) for user in "a" + others]
     statuses = [judge(RateLimiter, *before, ("admit", "a", answer)).status for answer in (is_admitted, not is_admitted)]
     assert statuses == ["valid", "invalid"]
+
+
+def test_the_copy_of_a_deque_has_its_bound():
+    """A verdict would not show the loss, because a replay corrects it."""
+    assert InstanceCopier({}, {}).copy(RateLimiter()).admitted.maxlen == 3
 
 
 class ClosedError(Exception): ...
