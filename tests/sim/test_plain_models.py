@@ -2,7 +2,7 @@
 
 import pytest
 import trio
-from hypothesis import settings
+from hypothesis import Phase, settings
 from hypothesis.stateful import rule, run_state_machine_as_test
 
 from killpoint import (
@@ -224,7 +224,7 @@ def test_the_model_checks_the_calls_of_rules():
             self.cluster.call("drop", note=5)
 
     with pytest.raises(PropertyFailedError, match=r"Notes\.drop raises Gone"):
-        run_state_machine_as_test(Dropping, settings=settings(max_examples=5, derandomize=True, database=None, phases=["generate"]))
+        run_state_machine_as_test(Dropping, settings=settings(max_examples=5, derandomize=True, database=None, phases=[Phase.generate]))
 
 
 @pytest.mark.parametrize(
