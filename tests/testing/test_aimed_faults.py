@@ -122,17 +122,12 @@ def test_a_rule_that_cannot_run_twice_gives_a_doubt_and_no_failure(tmp_path):
     taken = set()
 
     class Forgetful(Saver):
-        def __init__(self):
-            super().__init__()
-            self.name = ()
-
-        @rule(part=st.integers(0, 10**12))
-        def register(self, part):
-            """Use a store outside the simulation, which outlives the run."""
-            self.name += (part,)
-            if len(set(self.name)) > 3:
-                assert self.name not in taken, "the name is taken"
-                taken.add(self.name)
+        @rule(name=st.uuids())
+        def save(self, name):
+            """Use a store outside the simulation, which outlives the run.  Every survey has this rule, because no other one writes."""
+            assert name not in taken, "the name is taken"
+            taken.add(name)
+            super().save(1)
 
     assert "rule-not-repeated" in str(search(Forgetful, tmp_path))
 
