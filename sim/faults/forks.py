@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, ClassVar, Self, TypeVar
 from ..base.limits import Hosts
 from ..budget import TOO_MANY_FAULTY, affords, affords_damage, strike_hosts
 from ..fault import Cast, Fault, FaultError, FaultMix, FaultOutcome, duration_of, target_of, vary_fault
+from ..fs.nodes import Directory, Inode, Symlink, walk
 from ..injecting.targeting import TWIN, name_twin
 from ..net.twins import Pair, Sides
 from .effects import watch_count
@@ -164,7 +165,7 @@ class DiskRollback(_Fork, frozen=True):
     """The files are copied now, and the host restarts from that copy after `duration` seconds (a restored backup or snapshot).
 
     The files are consistent and the host's own, so only other hosts can show that they are old.  A host that is down at the time finds
-    them at its next start.  The fault is effective if the files have changed in between.
+    them at its next start.  The fault is effective if a file, a link or a directory has changed in between.
 
     Attributes:
         durable_only: Whether the copy has only what a power loss would leave.  Otherwise it has the files as the host sees them.
@@ -194,7 +195,7 @@ class DiskRollback(_Fork, frozen=True):
             was_alive = machine.alive
             if was_alive:
                 world.kill(machine, cause=cause)
-            if _read_files(machine.disk) != _read_files(backup):
+            if _has_changed(machine.disk, backup):
                 world.fault_ends.mark_effective(action)
                 machine.may_stand_down = True
             machine.disk, machine.installed = backup, installed
@@ -205,8 +206,29 @@ class DiskRollback(_Fork, frozen=True):
         world.end_later(self.duration, restore)
 
 
-def _read_files(disk: DiskImage) -> dict[str, bytes]:
-    return {path: bytes(inode.data) for path, inode in disk.named().items()}
+def _has_changed(disk: DiskImage, backup: DiskImage) -> bool:
+    """Return True if a program could tell the two disks apart by their names and contents."""
+    loaded = disk.mirrored - backup.mirrored
+    return _read_tree(disk, loaded) != _read_tree(backup, loaded)
+
+
+def _read_tree(disk: DiskImage, loaded: Collection[str]) -> dict[str, bytes | str | None]:
+    """Return by path the bytes of each file, the target of each symbolic link, and None for each directory.
+
+    A disk gets its system directories and the project's paths at their first use, so they are left out.  `loaded` has those paths.
+    """
+    tree: dict[str, bytes | str | None] = {}
+    for path, node in walk(disk.root):
+        is_loaded = f"/{path}" in loaded
+        if isinstance(node, Inode):
+            is_unwritten_copy = bool(node.origin) and node.modified == node.born
+            if not (is_loaded and is_unwritten_copy):
+                tree[path] = bytes(node.data)
+        elif isinstance(node, Symlink):
+            tree[path] = node.target
+        elif isinstance(node, Directory) and node.in_use and not (is_loaded or node.system):
+            tree[path] = None
+    return tree
 
 
 def twins(*, hosts: Hosts = None, longest: float | None = None) -> FaultMix:
