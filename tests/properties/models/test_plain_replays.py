@@ -18,6 +18,7 @@ from test_plain_classes import LOST, Taken, judge, record
 import killpoint
 from killpoint import any_of, any_value
 from killpoint.properties import Complete, History, Invoke, Linearizable, SpecificationError, verdict_of
+from killpoint.properties.models.plain import choices
 
 
 def overlap(first, second, *later):
@@ -407,6 +408,35 @@ def test_a_table_that_an_earlier_check_has_only_read_is_still_watched():
     assert judge(Hall, ("count", None, 9)).status == "valid"
     with pytest.raises(SpecificationError, match="changes stock, which all instances share"):
         judge(Hall, ("book", None, None), ("count", None, 8))
+
+
+def test_a_shared_table_is_walked_once_for_many_checks():
+    walks = []
+
+    class Table(dict):
+        def values(self):
+            walks.append(1)
+            return super().values()
+
+    prices = Table(seat=5)
+
+    class Prices:
+        def quote(self):
+            return prices["seat"]
+
+    assert [judge(Prices, ("quote", None, 5)).status for _ in range(5)] == ["valid"] * 5
+    assert len(walks) == 1
+
+
+def test_a_set_of_numbers_is_sorted_without_a_wrapper_for_each(monkeypatch):
+    class Lottery:
+        def draw(self):
+            return any_of({1, 2, 3})
+
+    formatted = []
+    monkeypatch.setattr(choices, "render", lambda value, **_: formatted.append(value) or repr(value))
+    assert judge(Lottery, ("draw", None, 3)).status == "valid"
+    assert set(formatted) == {1, 2, 3}
 
 
 def test_a_model_that_fails_on_a_converted_argument_names_keep_types():
