@@ -92,12 +92,8 @@ _BARE = re.compile(r"""[^\s'",;()&\\\[\]{}<]++(?![(\['"])""")
 _HEADER_VALUE = re.compile(r"""(?:(?:Bearer|Basic|Token|ApiKey) )?[^\s'"\\]+(?:(?<=;) [^\s'"\\]+)*""", re.IGNORECASE)
 _EXPRESSION = re.compile(r"[A-Za-z_.]+")
 _DOTTED_NAME = re.compile(r"[A-Za-z_]\w*(?:\.[A-Za-z_]\w*)*")
-_MODULE_NAMES = ("auth", "authtoken", "credentials")
-"""The names of secrets that are also common names of modules.  `api.token` and `db.password` are settings."""
-_DOTTED_ITEM = re.compile(r"""['"][a-z_]\w*(?:\.[A-Za-z_]\w*)+['"]""")
-_BRACKET = re.compile(r"[][(){}]")
-_NEIGHBOURHOOD = 200
-"""The characters on each side of a name in which the other items of its list are read.  The limit keeps the search linear."""
+_DJANGO_APPS = ("django.contrib.auth", "rest_framework.authtoken")
+"""The modules in Django's settings that are named like secrets.  The form of a name cannot tell a module from the setting `http.auth`."""
 _OPERAND = re.compile(r"[A-Za-z_][\w.]*[:`]")
 """A variable at the end of a condition, in a statement or in a story."""
 _CODE = re.compile(r"-?(?:self|cls)\.[A-Za-z_]|(?:Annotated|Optional)\[|[A-Za-z]+\|None\b")
@@ -265,20 +261,13 @@ def _find_values(text: str, name: re.Match[str]) -> Iterator[Span]:
 
 
 def _names_code(text: str, name: re.Match[str], separator: re.Match[str], quoted: re.Match[str]) -> bool:
-    """Return True if the quoted text after a name is the next module in a list, or the table of a column in SQL."""
+    """Return True if the quoted text after a name is the next app in Django's settings, or the table of a column in SQL."""
     value = text[slice(*_get_content(quoted))]
     if not _DOTTED_NAME.fullmatch(value) or is_random(value):
         return False
     if not separator["comma"]:
         return separator["sign"] in ("=", "!=") and text.startswith('"."', quoted.end() - 1)
-    if not name[0].endswith(_MODULE_NAMES):
-        return False
-    before = _BRACKET.split(text[max(name.start() - _NEIGHBOURHOOD, 0) : name.start()])[-1]
-    after = _BRACKET.split(text[name.start() : name.start() + _NEIGHBOURHOOD])[0]
-    if "," not in before and text.startswith(")", quoted.end()):
-        return False  # a setting, such as `("http.auth", "a.long.phrase")`
-    # A command or a message has one dotted name, as in `("put", "http.auth", "a_phrase")`.
-    return len(_DOTTED_ITEM.findall(before + after)) > 1
+    return text.endswith(_DJANGO_APPS, 0, name.end())
 
 
 def _match_bare_value(text: str, name: re.Match[str], separator: re.Match[str]) -> re.Match[str] | None:

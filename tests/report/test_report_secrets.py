@@ -92,7 +92,7 @@ def test_a_named_secret_gets_the_same_label_everywhere(template):
         "return make(token=token, a=f(x),password=password)",
         "authorization: Annotated[str, Header()], password: str|None",
         'password = "-".join(parts)',
-        "['django.contrib.auth', 'library_catalogue', 'shop.credentials', 'shop.orders2', 'api.authtoken', 'billing_invoices_app']",
+        "['django.contrib.auth', 'library_catalogue', 'rest_framework.authtoken', 'billing_invoices_app']",
         'JOIN "b" ON ("a"."token" = "granted_to_members"."id" AND "a"."password" = "former_passwords_2"."hash")',
     ],
 )
@@ -121,6 +121,9 @@ def test_a_secret_that_resembles_code_is_masked(text):
         "('http.auth', '{}')",
         "('http.auth', 'staging.{}')",
         "('put', 'db.credentials', '{}')",
+        "('config.set', 'http.auth', '{}')",
+        "['mset', 'db.host', 'localhost', 'db.credentials', '{}']",
+        "['http.auth', 'staging.{}']",
         "put('db.credentials', '{}', 5)",
         "put('my-app.credentials', '{}')",
         '["smtp.auth", "{}"]',
