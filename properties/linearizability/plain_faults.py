@@ -54,6 +54,8 @@ def check_shared_data(model: PlainModel, operations: Sequence[Operation]) -> Non
     if model.runner.references.changed:
         check_repeatable(model, operations)
         check_repeatable(model, operations[::-1])  # a read after its write gives the same answer, whatever was there before
+        for operation in {each.function: each for each in operations}.values():  # the read may be between two writes
+            check_repeatable(model, [operation])
 
 
 def _drop_failed(model: PlainModel, operations: Iterable[Operation]) -> Iterator[Operation]:

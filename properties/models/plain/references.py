@@ -7,16 +7,17 @@ import inspect
 import os
 import sys
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Hashable, Iterator
 from contextlib import contextmanager, suppress
 from enum import Enum
-from functools import lru_cache
+from functools import lru_cache, partial
 from types import CodeType, FunctionType, ModuleType
 from typing import Any, NamedTuple, TypeGuard
 from weakref import WeakKeyDictionary
 
 from ...values.kinds import SCALARS
 from .calls import list_refusal_names
+from .variables import Place, list_assigned
 
 __all__ = ["References", "is_installed", "is_standard", "list_named_errors"]
 
@@ -24,15 +25,14 @@ _CONTAINERS = (dict, list, set, deque)
 
 
 class _Change(NamedTuple):
-    """A shared container that the variable `name` leads to, with its first items."""
+    """A shared container with its first items, or a shared variable with its first value."""
 
-    name: str
-    container: Any
-    items: Any
+    place: Place
+    first: Any
 
 
-_CHANGED: WeakKeyDictionary[type, dict[int, _Change]] = WeakKeyDictionary()
-"""By class and address, each shared container that a method has changed.  A change outlasts its check."""
+_CHANGED: WeakKeyDictionary[type, dict[Hashable, _Change]] = WeakKeyDictionary()
+"""By class and key, each shared container or variable that a method has changed.  A change outlasts its check."""
 
 _LATEST: WeakKeyDictionary[type, dict[int, _SharedData]] = WeakKeyDictionary()
 """By class and address, the shared data of the latest check.  Comparing a large table is much faster than walking it for each run."""
@@ -46,8 +46,11 @@ def is_standard(path: str) -> bool:
 
 def is_installed(value: type | FunctionType) -> bool:
     """Return True for a class or a function of Python, Killpoint or another installed package."""
-    path = _find_file(value)
-    return is_standard(path) or "-packages" in path or str(value.__module__).startswith("killpoint.")
+    return _is_installed_file(_find_file(value)) or str(value.__module__).startswith("killpoint.")
+
+
+def _is_installed_file(path: str) -> bool:
+    return is_standard(path) or "-packages" in path
 
 
 def list_named_errors(kind: type, function: str) -> set[type]:
@@ -105,7 +108,7 @@ class References:
     Attributes:
         errors: The names of the exception classes that the modules of the class name, and of the subclasses of the user's.
         reachable: The names of the exception classes that other code may raise when the class uses it.
-        changed: The shared containers that a method has changed.  A cache is harmless, so they only aim `check_repeatable`.
+        changed: The shared containers and variables that a method has changed.  A cache is harmless, so they only aim `check_repeatable`.
     """
 
     def __init__(self, kind: type) -> None:
@@ -116,9 +119,12 @@ class References:
         self._visited: dict[int, object] = {}
         self._earlier = _LATEST.get(kind, {})
         self._shared: dict[int, tuple[str, _SharedData]] = {}
+        self._functions: list[FunctionType] = []
+        self._owners: list[object] = []
         with suppress(RecursionError):  # functions may name each other without limit
             self._visit(kind.__name__, kind, is_own=True)
         _LATEST[kind] = {address: data for address, (_, data) in self._shared.items()}
+        self._variables = [_Change(place, place.read()) for place in list_assigned(self._functions, self._owners)]
 
     def _visit(self, name: str, value: Any, *, is_own: bool) -> None:
         value = value.__func__ if _has_type(value, staticmethod | classmethod) else value
@@ -130,11 +136,17 @@ class References:
             return
         self._visited[id(value)] = value
         value = inspect.unwrap(value) if type(value) is FunctionType else value
+        if _has_type(value, ModuleType) and not _is_installed_file(_find_file(value)):
+            self._owners.append(value)
         if not _has_type(value, type | FunctionType):
             self._visit_data(name, value)
             return
         is_own = value.__module__ in self._modules
         if is_own or not is_installed(value):
+            if isinstance(value, type):
+                self._owners += value.__mro__[:-1]
+            else:
+                self._functions.append(value)
             for inner in _list_attributes(value) if isinstance(value, type) else _list_variables(value):
                 self._visit(*inner, is_own=is_own)
         elif value.__module__ != "builtins" and (library := sys.modules.get(value.__module__)):
@@ -149,22 +161,27 @@ class References:
             self._visit(name, code, is_own=False)
 
     def note_changes(self) -> None:
-        """Add the shared containers that have changed since the start of this check to `changed`."""
+        """Add the shared containers and variables that have changed since the start of this check to `changed`."""
         for name, data in self._shared.values():
             for container, items in data.list_changes():
-                self.changed.setdefault(id(container), _Change(name, container, items))
+                place = Place(id(container), name, partial(_copy_items, container), partial(_refill, container))
+                self.changed.setdefault(place.key, _Change(place, items))
+        for variable in self._variables:
+            value = variable.place.read()
+            if value is not variable.first and not _is_equal(value, variable.first):
+                self.changed.setdefault(variable.place.key, variable)
 
     @contextmanager
     def undo_changes(self) -> Iterator[None]:
-        """Give the changed containers their first items during the block."""
-        present = [(change.container, _copy_items(change.container)) for change in self.changed.values()]
+        """Give the changed containers and variables their first contents during the block."""
+        present = [(place, place.read()) for place, _ in self.changed.values()]
         try:
-            for change in self.changed.values():
-                _refill(change.container, change.items)
+            for place, first in self.changed.values():
+                place.write(first)
             yield
         finally:
-            for container, items in present:
-                _refill(container, items)
+            for place, content in present:
+                place.write(content)
 
 
 def _copy_items(container: Any) -> Any:

@@ -56,15 +56,10 @@ def match_result(expected: Any, recorded: Value, bound: Bindings, *, is_loose: b
         yield from _match_record(expected, names, recorded, bound, is_loose)
     elif expected == recorded or (expected.value if isinstance(expected, Enum) else str(expected)) == recorded:
         yield bound
-    elif (names := _list_library_fields(kind)) is not None:
-        yield from _match_record(expected, names, recorded, bound, is_loose)
-
-
-def _list_library_fields(kind: Any) -> tuple[str, ...] | None:
-    """Return the names of the fields of an attrs class or a pydantic model, or None."""
-    if hasattr(kind, "__attrs_attrs__"):
-        return tuple(field.name for field in kind.__attrs_attrs__)
-    return tuple(kind.model_fields) if hasattr(kind, "model_dump") else None
+    elif hasattr(kind, "__attrs_attrs__"):
+        yield from _match_record(expected, tuple(field.name for field in kind.__attrs_attrs__), recorded, bound, is_loose)
+    elif hasattr(kind, "model_dump"):  # pydantic, whose extra and computed fields count too
+        yield from match_result(expected.model_dump(), recorded, bound, is_loose=is_loose)
 
 
 def _match_record(expected: object, names: tuple[str, ...], recorded: Value, bound: Bindings, is_loose: bool) -> Iterator[Bindings]:

@@ -410,7 +410,7 @@ class Runner:
         """Raise the `SpecificationError` for two new instances that answer the same calls differently."""
         cause = f"Create all state in __init__, and {_CHOICE_ADVICE}"
         if change := next(iter(self.references.changed.values()), None):
-            cause = f"The model changes {change.name}, which all instances share: create the state in __init__"
+            cause = f"The model changes {change.place.name}, which all instances share: create the state in __init__"
         self.reject(snapshot, request, f"{answers} on two new instances after the same calls.  {cause}")
 
     def reject(self, snapshot: Snapshot, request: Request, problem: str, place: str | None = None) -> NoReturn:

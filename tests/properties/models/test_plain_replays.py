@@ -10,7 +10,7 @@ import sqlite3
 import threading
 from collections import defaultdict, namedtuple
 from dataclasses import dataclass
-from types import SimpleNamespace
+from types import ModuleType, SimpleNamespace
 
 import pytest
 from test_plain_classes import LOST, Taken, judge, record
@@ -452,3 +452,120 @@ def test_a_model_that_fails_on_a_converted_argument_names_keep_types():
         attempt.result = "SMALL"
     with pytest.raises(Exception, match="keep_types=True"):
         killpoint.check(log, Menu)
+
+
+LATEST = None
+
+
+def share_a_global():
+    class Register:
+        def put(self, value):
+            global LATEST  # noqa: PLW0603
+            LATEST = value
+
+        def get(self):
+            return LATEST
+
+    return Register
+
+
+def share_a_free_variable():
+    latest = None
+
+    class Register:
+        def put(self, value):
+            nonlocal latest
+            latest = value
+
+        def get(self):
+            return latest
+
+    return Register
+
+
+def share_a_class_attribute():
+    class Register:
+        latest = None
+
+        def put(self, value):
+            type(self).latest = value
+
+        def get(self):
+            return self.latest
+
+    return Register
+
+
+def share_a_module_attribute():
+    state = ModuleType("state")
+    state.latest = None
+
+    class Register:
+        def put(self, value):
+            state.latest = value
+
+        def get(self):
+            return state.latest
+
+    return Register
+
+
+@pytest.mark.parametrize("make_model", [share_a_global, share_a_free_variable, share_a_class_attribute, share_a_module_attribute])
+@pytest.mark.parametrize("is_between_writes", [False, True])
+def test_an_assigned_shared_variable_is_a_fault_and_no_violation(make_model, is_between_writes, monkeypatch):
+    monkeypatch.setitem(globals(), "LATEST", None)
+    history = overlap(("put", 1, None), ("get", None, None), ("put", 2, None))
+    if not is_between_writes:
+        history = overlap(("get", None, None), ("put", 1, None))
+    with pytest.raises(SpecificationError, match=r"(?i)changes \S*latest, which all instances share"):
+        Linearizable(make_model()).judge(history.operations)
+
+
+def test_a_descriptor_is_not_read_on_its_class():
+    class Stored:
+        def __get__(self, instance, owner):
+            return vars(instance)["stored"]
+
+        def __set__(self, instance, value):
+            vars(instance)["stored"] = value
+
+    class Register:
+        value = Stored()
+
+        def __init__(self):
+            self.value = 0
+
+        def get(self):
+            return self.value
+
+    assert judge(Register, ("get", None, 0)).status == "valid"
+
+
+def test_a_shared_variable_that_only_caches_or_counts_is_no_fault():
+    table, calls = None, 0
+
+    class Squares:
+        def square(self, number):
+            nonlocal table, calls
+            calls += 1
+            table = table or [each * each for each in range(9)]
+            return table[number]
+
+    assert [judge(Squares, ("square", 3, result)).status for result in (9, 8, 9)] == ["valid", "invalid", "valid"]
+
+
+def test_a_pydantic_result_has_its_extra_and_computed_fields():
+    pydantic = pytest.importorskip("pydantic")
+
+    class Seat(pydantic.BaseModel, extra="allow"):
+        row: int
+
+        @pydantic.computed_field
+        def price(self) -> int:
+            return 5
+
+    whole = {"row": 1, "note": "aisle", "price": 5}
+    model = answer_with(Seat(row=1, note="aisle"))
+    assert judge(model, ("get", None, tuple(whole.items()))).status == "valid"
+    for lost in whole:
+        assert judge(model, ("get", None, tuple(pair for pair in whole.items() if pair[0] != lost))).status == "invalid"
