@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, ClassVar, Self, TypeVar
 from ..base.limits import Hosts
 from ..budget import TOO_MANY_FAULTY, affords, affords_damage, strike_hosts
 from ..fault import Cast, Fault, FaultError, FaultMix, FaultOutcome, duration_of, target_of, vary_fault
-from ..fs.nodes import Directory, Inode, Symlink, walk
+from ..fs.nodes import Directory, Symlink, walk
 from ..injecting.targeting import TWIN, name_twin
 from ..net.twins import Pair, Sides
 from .effects import watch_count
@@ -188,6 +188,7 @@ class DiskRollback(_Fork, frozen=True):
 
     def _kp_back_up(self, world: World, machine: Machine) -> None:
         backup, installed = self._kp_copy_disk(machine), machine.installed
+        folders = _list_folders(machine.disk)  # a copy of the durable files may lack some, which the program has not changed since
         action, cause = world.strike_action, world.strike_index
         world.fault_ends.mark_ineffective(action)
 
@@ -195,7 +196,7 @@ class DiskRollback(_Fork, frozen=True):
             was_alive = machine.alive
             if was_alive:
                 world.kill(machine, cause=cause)
-            if _has_changed(machine.disk, backup):
+            if _has_changed(machine.disk, backup, folders):
                 world.fault_ends.mark_effective(action)
                 machine.may_stand_down = True
             machine.disk, machine.installed = backup, installed
@@ -206,29 +207,33 @@ class DiskRollback(_Fork, frozen=True):
         world.end_later(self.duration, restore)
 
 
-def _has_changed(disk: DiskImage, backup: DiskImage) -> bool:
-    """Return True if a program could tell the two disks apart by their names and contents."""
-    loaded = disk.mirrored - backup.mirrored
-    return _read_tree(disk, loaded) != _read_tree(backup, loaded)
+def _has_changed(disk: DiskImage, backup: DiskImage, folders: set[str]) -> bool:
+    """Return True if a disk has other files or links than its backup, or other directories than `folders`."""
+    nodes = dict(walk(disk.root))
+    files, old_files = _read_files(disk), _read_files(backup)
+    present, loaded = _list_folders(disk), set()
+    for absolute in disk.mirrored - backup.mirrored:  # the disk gets a path of the project at its first use, which is no change
+        path = absolute.removeprefix("/")
+        node = nodes.get(path)
+        if path in present:
+            loaded.add(path)
+        elif node is None or not node.origin or node.modified != node.born:
+            return True
+        else:
+            files.pop(path, None)
+            old_files.pop(path, None)
+    return files != old_files or present != folders | loaded
 
 
-def _read_tree(disk: DiskImage, loaded: Collection[str]) -> dict[str, bytes | str | None]:
-    """Return by path the bytes of each file, the target of each symbolic link, and None for each directory.
+def _read_files(disk: DiskImage) -> dict[str, bytes | str]:
+    """Return by path the bytes of each file, and the target of each symbolic link."""
+    links = {path: node.target for path, node in walk(disk.root) if isinstance(node, Symlink)}
+    return {**links, **{path: bytes(inode.data) for path, inode in disk.named().items()}}
 
-    A disk gets its system directories and the project's paths at their first use, so they are left out.  `loaded` has those paths.
-    """
-    tree: dict[str, bytes | str | None] = {}
-    for path, node in walk(disk.root):
-        is_loaded = f"/{path}" in loaded
-        if isinstance(node, Inode):
-            is_unwritten_copy = bool(node.origin) and node.modified == node.born
-            if not (is_loaded and is_unwritten_copy):
-                tree[path] = bytes(node.data)
-        elif isinstance(node, Symlink):
-            tree[path] = node.target
-        elif isinstance(node, Directory) and node.in_use and not (is_loaded or node.system):
-            tree[path] = None
-    return tree
+
+def _list_folders(disk: DiskImage) -> set[str]:
+    """Return the paths of the directories.  The system's are left out, because a disk gets them at its first system call."""
+    return {path for path, node in walk(disk.root) if isinstance(node, Directory) and node.in_use and not node.system}
 
 
 def twins(*, hosts: Hosts = None, longest: float | None = None) -> FaultMix:

@@ -79,12 +79,23 @@ def test_a_rollback_of_a_directory_or_a_link_excuses_an_exit(change, is_excused,
     ("action", "is_excused"),
     [
         ("open('settings/mail.txt').read()", False),
+        ("os.unlink('settings/mail.txt')", True),
+        ("shutil.rmtree('settings')", True),
         ("tempfile.TemporaryFile().close()", False),
         ("print('more', file=open('settings/mail.txt', 'a'), flush=True)", True),
     ],
 )
 def test_the_first_use_of_a_project_file_or_a_system_folder_is_no_change(write, action, is_excused):
     write("settings/mail.txt", "hello")
-    script = write("script.py", f"import sys, tempfile, time\ntime.sleep(0.2)\n{action}\ntime.sleep(1)\nsys.exit('failed')")
+    script = write("script.py", f"import os, shutil, sys, tempfile, time\ntime.sleep(0.2)\n{action}\ntime.sleep(1)\nsys.exit('failed')")
     record = play(DiskRollback("a", duration=0.3), None, hosts={"a": app(script)})
     assert (record.failure is None) == is_excused
+
+
+def test_an_unsynced_directory_from_before_the_copy_excuses_nothing():
+    async def serve(host):
+        Path("logs").mkdir(exist_ok=True)  # noqa: ASYNC240
+        await trio.sleep(1.0)
+        sys.exit("failed")
+
+    assert play(DiskRollback("a", duration=0.3, durable_only=True), None, hosts={"a": serve}).failure.name == "NoCrash"
