@@ -345,3 +345,33 @@ def test_an_assumption_that_every_long_sequence_of_rules_breaks_does_not_fail_th
             self.saved = 1
 
     assert "1 schedule" in search(Picky, tmp_path, 1)["summary"]
+
+
+async def hold_value(host, *, lost_write):
+    """Forget one write.  The next write repairs the loss."""
+    value = writes = 0
+    while True:
+        message = await host.receive()
+        if message.body != "balance":
+            writes += 1
+            value = 0 if writes == lost_write else message.body
+        message.reply(value)
+
+
+@pytest.mark.parametrize(("lost_write", "examples"), [(23, 30), (36, 60)])
+def test_a_late_loss_is_found_although_the_next_write_repairs_it(tmp_path, lost_write, examples):
+    class Forgetting(Bank):
+        hosts = {"bank": partial(hold_value, lost_write=lost_write)}
+        faults = faults.pauses()
+
+    class Overwriting(Saver):
+        scenario = Forgetting
+
+        @rule()
+        def save(self):
+            with suppress(Failed, Unknown):
+                self.cluster.call("deposit", self.saved + 1)
+                self.saved += 1
+
+    with pytest.raises(AssertionError, match="coins were lost"):
+        search(Overwriting, tmp_path, examples)

@@ -121,7 +121,9 @@ class AimedSteps:
             for step in survey.steps[: self._attempt.steps]:
                 yield from self._repeat(step)
         if self._attempt.fills:
-            yield from self._fill()
+            yield from self._fill(int(self._left * _FILLED))
+        if self._attempt.unchecked is not None:
+            yield from self._check_writes(self._attempt.unchecked)
         if aim is not None:
             yield from self._play_fault(aim)
         # A further write would hide the effect of a late message from the final operations.
@@ -174,12 +176,22 @@ class AimedSteps:
         yield step.direction
         feed_choices(())
 
-    def _fill(self) -> _Steps:
-        """Yield writing steps.  The user's rules come first, because the long runs of `explore` repeat the standard calls."""
+    def _fill(self, count: int) -> _Steps:
+        """Yield writing steps."""
         self._is_repeating = False
-        own = [name for name in self._writers if not keeps_rule(type(self._machine), name)]
-        for _ in range(int(self._left * _FILLED)):
-            yield [(own, 1.0), (self._writers, 1.0)]
+        yield from [self._prefer_own(self._writers)] * count
+
+    def _check_writes(self, unchecked: float) -> _Steps:
+        """Yield writing steps for this part of the run, and then a reading step after each further one."""
+        yield from self._fill(int(self._left * unchecked))
+        while self._left > 0:
+            yield from self._fill(1)
+            yield self._prefer_own(self._readers)
+
+    def _prefer_own(self, names: list[str]) -> Shares:
+        """Return a step for one of these rules.  The user's come first, because the long runs of `explore` repeat the standard calls."""
+        own = [name for name in names if not keeps_rule(type(self._machine), name)]
+        return [(own, 1.0), (names, 1.0)]
 
     # -- the fault --------------------------------------------------------------------------------
 

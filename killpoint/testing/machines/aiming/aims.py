@@ -3,6 +3,7 @@
 A **survey** is a run whose first steps have no fault.  It lists the **aims** that fit those steps, and keeps the choices that Hypothesis
 has made for each step.  An **aimed run** gives the engine the same choices up to one aim, and injects its fault.  A **filling run** gives
 nearly all its steps to the rules that have written in a survey, because no survey passes a threshold of more than about 25 writes.
+A **checking run** reads after each write, because the next write can hide the damage of such a threshold.
 """
 
 from __future__ import annotations
@@ -29,6 +30,12 @@ _TURNS_PER_SURVEY = 9
 
 _FILLING_TURN, _TURNS_PER_FILLING = 2, 2 * _TURNS_PER_SURVEY
 """A filling run comes early, but after a survey's most promising aim.  It costs as much as two or three others, so it is rare."""
+
+_CHECKING_TURN = _FILLING_TURN + _TURNS_PER_SURVEY
+"""A checking run costs as much as a filling run, and takes its place after every other survey."""
+
+_UNCHECKED = (0.0, 0.5)
+"""The part of a checking run's steps that only write, in turn.  With 50 steps, the first covers writes 1 to 25, and the second 26 to 37."""
 
 
 class AimKind(Enum):
@@ -116,10 +123,11 @@ class Attempt(NamedTuple):
     """The fault of one run, which the search has tried `tries` times before.
 
     Attributes:
-        aim: None for a survey that ends without a fault.
+        aim: None for a run without a fault.
         survey: None if the run is itself a survey.  It then has `steps` steps before its fault.
         listed: The names and kinds of the aims that are known now.
         fills: Whether it is a filling run, whose fault comes after its writes.
+        unchecked: For a checking run, the part of its steps before the reads begin.
     """
 
     aim: Aim | None
@@ -128,6 +136,7 @@ class Attempt(NamedTuple):
     steps: int
     listed: Sequence[tuple[str, AimKind]]
     fills: bool = False
+    unchecked: float | None = None
 
     @property
     def is_long_survey(self) -> bool:
@@ -167,8 +176,12 @@ class AimChooser:
     def choose(self, turn: int) -> Attempt:
         """Return the attempt of a turn, and count it as tried."""
         listed = [(aim.name, aim.kind) for aim in (*self._between, *self._aims)]
-        if self.may_repeat and self._survey is not None and turn % _TURNS_PER_FILLING == _FILLING_TURN:
-            return Attempt(*self._take_between(), self._survey, 0, listed, fills=True)
+        if self.may_repeat and self._survey is not None:
+            period, place = divmod(turn, _TURNS_PER_FILLING)
+            if place == _FILLING_TURN:
+                return Attempt(*self._take_between(), self._survey, 0, listed, fills=True)
+            if place == _CHECKING_TURN:
+                return Attempt(None, 0, self._survey, 0, listed, unchecked=_UNCHECKED[period % len(_UNCHECKED)])
         if self.may_repeat and self._aims and turn % _TURNS_PER_SURVEY:
             aim, tries = self._take_least_tried(self._aims)
             return Attempt(aim, tries, self._survey, aim.step, listed)
