@@ -217,7 +217,7 @@ def _has_changed(disk: DiskImage, backup: DiskImage, folders: set[str]) -> bool:
         node = nodes.get(path)
         if path in present:
             loaded.add(path)
-        elif node is None or not node.origin or node.modified != node.born:
+        elif node is None or not node.origin or node.changed != node.born:
             return True
         else:
             files.pop(path, None)

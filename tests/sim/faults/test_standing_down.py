@@ -80,6 +80,7 @@ def test_a_rollback_of_a_directory_or_a_link_excuses_an_exit(change, is_excused,
     [
         ("open('settings/mail.txt').read()", False),
         ("os.unlink('settings/mail.txt')", True),
+        ("shutil.copy2('script.py', 'settings/mail.txt')", True),
         ("shutil.rmtree('settings')", True),
         ("tempfile.TemporaryFile().close()", False),
         ("print('more', file=open('settings/mail.txt', 'a'), flush=True)", True),
