@@ -54,8 +54,23 @@ def check_shared_data(model: PlainModel, operations: Sequence[Operation]) -> Non
     if model.runner.references.changed:
         check_repeatable(model, operations)
         check_repeatable(model, operations[::-1])  # a read after its write gives the same answer, whatever was there before
-        for operation in {each.function: each for each in operations}.values():  # the read may be between two writes
-            check_repeatable(model, [operation])
+        _check_isolated(model, operations)
+
+
+def _check_isolated(model: PlainModel, operations: Sequence[Operation]) -> None:
+    """Raise `SpecificationError` if the calls of one instance change the first answer of another.  One call of each method is the probe."""
+    operations = list(_drop_failed(model, operations))
+    for probe in {operation.function: operation for operation in operations}.values():
+        with model.runner.references.undo_changes():
+            first = run_call(model, model.runner.create(), probe)
+            answer, text = first.summarize_answer(), first.describe_answer()
+        other = model.runner.create()
+        for operation in operations:
+            instance = model.runner.create()  # before the other's call, because `__init__` may reset the shared data
+            run_call(model, other, operation)
+            run = run_call(model, instance, probe)
+            if run.summarize_answer() != answer:
+                model.runner.reject_unrepeatable(Snapshot(instance, None), model.make_request(probe), f"{text} and {run.describe_answer()}")
 
 
 def _drop_failed(model: PlainModel, operations: Iterable[Operation]) -> Iterator[Operation]:

@@ -12,26 +12,18 @@ from contextlib import contextmanager, suppress
 from enum import Enum
 from functools import lru_cache, partial
 from types import CodeType, FunctionType, ModuleType
-from typing import Any, NamedTuple, TypeGuard
+from typing import Any, TypeGuard
 from weakref import WeakKeyDictionary
 
 from ...values.kinds import SCALARS
 from .calls import list_refusal_names
-from .variables import Place, list_assigned
+from .variables import Change, SharedVariables
 
 __all__ = ["References", "is_installed", "is_standard", "list_named_errors"]
 
 _CONTAINERS = (dict, list, set, deque)
 
-
-class _Change(NamedTuple):
-    """A shared container with its first items, or a shared variable with its first value."""
-
-    place: Place
-    first: Any
-
-
-_CHANGED: WeakKeyDictionary[type, dict[Hashable, _Change]] = WeakKeyDictionary()
+_CHANGED: WeakKeyDictionary[type, dict[Hashable, Change]] = WeakKeyDictionary()
 """By class and key, each shared container or variable that a method has changed.  A change outlasts its check."""
 
 _LATEST: WeakKeyDictionary[type, dict[int, _SharedData]] = WeakKeyDictionary()
@@ -120,11 +112,12 @@ class References:
         self._earlier = _LATEST.get(kind, {})
         self._shared: dict[int, tuple[str, _SharedData]] = {}
         self._functions: list[FunctionType] = []
-        self._owners: list[object] = []
+        self._classes: dict[int, type] = {}
+        self._imported: list[ModuleType] = []
         with suppress(RecursionError):  # functions may name each other without limit
             self._visit(kind.__name__, kind, is_own=True)
         _LATEST[kind] = {address: data for address, (_, data) in self._shared.items()}
-        self._variables = [_Change(place, place.read()) for place in list_assigned(self._functions, self._owners)]
+        self._variables = SharedVariables(self._functions, self._classes.values(), self._imported)
 
     def _visit(self, name: str, value: Any, *, is_own: bool) -> None:
         value = value.__func__ if _has_type(value, staticmethod | classmethod) else value
@@ -137,14 +130,14 @@ class References:
         self._visited[id(value)] = value
         value = inspect.unwrap(value) if type(value) is FunctionType else value
         if _has_type(value, ModuleType) and not _is_installed_file(_find_file(value)):
-            self._owners.append(value)
+            self._imported.append(value)
         if not _has_type(value, type | FunctionType):
             self._visit_data(name, value)
             return
         is_own = value.__module__ in self._modules
         if is_own or not is_installed(value):
             if isinstance(value, type):
-                self._owners += value.__mro__[:-1]
+                self._classes.update((id(base), base) for base in value.__mro__[:-1] if base is value or not is_installed(base))
             else:
                 self._functions.append(value)
             for inner in _list_attributes(value) if isinstance(value, type) else _list_variables(value):
@@ -164,24 +157,26 @@ class References:
         """Add the shared containers and variables that have changed since the start of this check to `changed`."""
         for name, data in self._shared.values():
             for container, items in data.list_changes():
-                place = Place(id(container), name, partial(_copy_items, container), partial(_refill, container))
-                self.changed.setdefault(place.key, _Change(place, items))
-        for variable in self._variables:
-            value = variable.place.read()
-            if value is not variable.first and not _is_equal(value, variable.first):
-                self.changed.setdefault(variable.place.key, variable)
+                change = Change(id(container), name, items, partial(_copy_items, container), partial(_refill, container))
+                self.changed.setdefault(change.key, change)
+        self.note_assignments()
+
+    def note_assignments(self) -> None:
+        """Add only the variables.  That is cheap enough for each audit, unlike comparing a large table."""
+        for change in self._variables.list_changes():
+            self.changed.setdefault(change.key, change)
 
     @contextmanager
     def undo_changes(self) -> Iterator[None]:
         """Give the changed containers and variables their first contents during the block."""
-        present = [(place, place.read()) for place, _ in self.changed.values()]
+        present = [(change, change.read()) for change in self.changed.values()]
         try:
-            for place, first in self.changed.values():
-                place.write(first)
+            for change in self.changed.values():
+                change.write(change.first)
             yield
         finally:
-            for place, content in present:
-                place.write(content)
+            for change, content in present:
+                change.write(content)
 
 
 def _copy_items(container: Any) -> Any:

@@ -241,6 +241,10 @@ class Runner:
         if self._is_careful and self.copies:
             snapshot.describe(is_ordered=True)  # before a run can change it through data that the copy shares
         runs = run_paths(replacements, watch := CallWatch())
+        if number <= FIRST_AUDITS:  # a later call may restore the first contents
+            self.references.note_changes()
+        else:
+            self.references.note_assignments()
         if watch.impure:
             problem = f"calls {watch.impure}, which is not repeatable: {_CHOICE_ADVICE}.  A model has no clock"
             self.reject(snapshot, request, problem, "")
@@ -410,7 +414,7 @@ class Runner:
         """Raise the `SpecificationError` for two new instances that answer the same calls differently."""
         cause = f"Create all state in __init__, and {_CHOICE_ADVICE}"
         if change := next(iter(self.references.changed.values()), None):
-            cause = f"The model changes {change.place.name}, which all instances share: create the state in __init__"
+            cause = f"The model changes {change.name}, which all instances share: create the state in __init__"
         self.reject(snapshot, request, f"{answers} on two new instances after the same calls.  {cause}")
 
     def reject(self, snapshot: Snapshot, request: Request, problem: str, place: str | None = None) -> NoReturn:

@@ -1,52 +1,94 @@
-"""Find the variables outside an instance to which a model's code assigns: globals, free variables, and attributes of classes and modules."""
+"""Watch the variables outside an instance that a model may assign: globals, free variables, and attributes of classes and modules."""
 
 from __future__ import annotations
 
 import dis
 from collections.abc import Callable, Hashable, Iterable, Iterator
 from functools import lru_cache, partial
-from types import CellType, CodeType, FunctionType
+from types import CellType, CodeType, FunctionType, ModuleType
 from typing import Any, NamedTuple
 
-__all__ = ["Place", "list_assigned"]
+__all__ = ["Change", "SharedVariables"]
+
+_ABSENT = object()
 
 
-class Place(NamedTuple):
-    """A variable or a container that all instances share.  `key` identifies it while it lives, and `name` is for messages."""
+class Change(NamedTuple):
+    """A shared variable or container, and its `first` content.  `key` identifies it while it lives, and `name` is for messages."""
 
     key: Hashable
     name: str
+    first: Any
     read: Callable[[], Any]
     write: Callable[[Any], None]
 
 
-def list_assigned(functions: Iterable[FunctionType], owners: Iterable[Any]) -> Iterator[Place]:
-    """Yield the variables that these functions assign, and the attributes of these classes and modules that they may assign."""
-    attributes: dict[str, None] = {}
-    for function in functions:
-        namespace = function.__globals__
-        cells = dict(zip(function.__code__.co_freevars, function.__closure__ or (), strict=True))
-        for instruction, name in _list_stores(function.__code__):
-            if instruction == "STORE_ATTR":
-                attributes[name] = None
-            elif instruction == "STORE_GLOBAL" and name in namespace:
-                yield Place((id(namespace), name), name, partial(namespace.get, name), partial(namespace.__setitem__, name))
-            elif instruction == "STORE_DEREF" and name in cells:
-                cell = cells[name]
-                yield Place(id(cell), name, partial(_read_cell, cell), partial(setattr, cell, "cell_contents"))
-    for owner in owners:
-        members = vars(owner)  # `getattr` would run a descriptor
-        for name in attributes:
-            if name in members:
-                yield Place((id(owner), name), f"{owner.__name__}.{name}", partial(members.get, name), partial(setattr, owner, name))
+class SharedVariables:
+    """The attributes of these classes, and the variables that these functions assign, also in these modules.
+
+    Other variables are not watched, because the system under test may share a module with its model.
+    """
+
+    def __init__(self, functions: Iterable[FunctionType], classes: Iterable[type], modules: Iterable[ModuleType]) -> None:
+        self._classes = [(kind, dict(vars(kind))) for kind in classes]
+        self._variables: list[Change] = []
+        attributes: dict[str, None] = {}
+        for function in functions:
+            cells = dict(zip(function.__code__.co_freevars, function.__closure__ or (), strict=True))
+            for instruction, name in _list_stores(function.__code__):
+                if instruction == "STORE_ATTR":
+                    attributes[name] = None
+                elif instruction == "STORE_GLOBAL":
+                    self._variables.append(_watch_global(function.__globals__, name))
+                elif instruction == "STORE_DEREF" and name in cells:
+                    self._variables.append(_watch_cell(cells[name], name))
+        for module in modules:
+            self._variables += [_watch_global(vars(module), name) for name in attributes if name in vars(module)]
+
+    def list_changes(self) -> Iterator[Change]:
+        """Yield the variables that now hold another object.  Cost: linear in the variables and the members of the classes."""
+        yield from (variable for variable in self._variables if variable.read() is not variable.first)
+        for kind, members in self._classes:
+            present = vars(kind)  # `getattr` would run a descriptor
+            for name, value in present.items():
+                first = members.get(name, _ABSENT)
+                if value is not first and not name.endswith("__"):  # Python itself adds `__slotnames__`
+                    read, write = partial(present.get, name, _ABSENT), partial(_write_attribute, kind, name)
+                    yield Change((id(kind), name), f"{kind.__name__}.{name}", first, read, write)
 
 
-def _read_cell(cell: CellType) -> object:
-    """Return the value of a free variable, or None while it is not assigned."""
-    try:
-        return cell.cell_contents
-    except ValueError:
-        return None
+def _watch_global(namespace: dict[str, Any], name: str) -> Change:
+    def write(value: object) -> None:
+        if value is _ABSENT:
+            namespace.pop(name, None)
+        else:
+            namespace[name] = value
+
+    read = partial(namespace.get, name, _ABSENT)
+    return Change((id(namespace), name), name, read(), read, write)
+
+
+def _watch_cell(cell: CellType, name: str) -> Change:
+    def read() -> object:
+        try:
+            return cell.cell_contents
+        except ValueError:
+            return _ABSENT
+
+    def write(value: object) -> None:
+        if value is _ABSENT:
+            del cell.cell_contents
+        else:
+            cell.cell_contents = value
+
+    return Change(id(cell), name, read(), read, write)
+
+
+def _write_attribute(kind: type, name: str, value: object) -> None:
+    if value is not _ABSENT:
+        setattr(kind, name, value)
+    elif name in vars(kind):
+        delattr(kind, name)
 
 
 @lru_cache(maxsize=1024)

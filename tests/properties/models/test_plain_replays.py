@@ -510,15 +510,57 @@ def share_a_module_attribute():
     return Register
 
 
-@pytest.mark.parametrize("make_model", [share_a_global, share_a_free_variable, share_a_class_attribute, share_a_module_attribute])
-@pytest.mark.parametrize("is_between_writes", [False, True])
-def test_an_assigned_shared_variable_is_a_fault_and_no_violation(make_model, is_between_writes, monkeypatch):
+def share_an_object():
+    class State:
+        pass
+
+    latest = State()
+    latest.value = None
+
+    class Register:
+        def put(self, value):
+            latest.value = value
+
+        def get(self):
+            return latest.value
+
+    return Register
+
+
+def share_an_inherited_attribute():
+    class Register(share_a_class_attribute()):
+        def put(self, value):
+            setattr(Register, "latest", value)  # noqa: B010
+
+    return Register
+
+
+def share_a_global_that_is_reset():
+    class Register(share_a_global()):
+        def __init__(self):
+            self.put(None)
+
+    return Register
+
+
+SHARING = [share_a_global, share_a_free_variable, share_a_class_attribute, share_a_module_attribute]
+SHARING += [share_an_object, share_an_inherited_attribute, share_a_global_that_is_reset]
+
+
+@pytest.mark.parametrize("make_model", SHARING)
+@pytest.mark.parametrize(
+    "calls",
+    [
+        [("get", None, None), ("put", 1, None)],
+        [("get", None, 1), ("put", 1, None)],
+        [("put", 1, None), ("get", None, None), ("put", 2, None)],
+        [("get", None, 1), ("put", 1, None), ("put", None, None)],
+    ],
+)
+def test_an_assigned_shared_variable_is_a_fault_and_no_violation(make_model, calls, monkeypatch):
     monkeypatch.setitem(globals(), "LATEST", None)
-    history = overlap(("put", 1, None), ("get", None, None), ("put", 2, None))
-    if not is_between_writes:
-        history = overlap(("get", None, None), ("put", 1, None))
     with pytest.raises(SpecificationError, match=r"(?i)changes \S*latest, which all instances share"):
-        Linearizable(make_model()).judge(history.operations)
+        Linearizable(make_model()).judge(overlap(*calls).operations)
 
 
 def test_a_descriptor_is_not_read_on_its_class():
