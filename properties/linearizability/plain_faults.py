@@ -5,8 +5,10 @@ The calls run in the order of their invocations, whatever their results.  Each c
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import defaultdict, deque
 from collections.abc import Hashable, Iterable, Iterator, Sequence
+from functools import partial
+from itertools import chain
 from typing import Any
 
 from ..history import FAIL, Operation
@@ -14,8 +16,12 @@ from ..models.plain.choices import Attempt
 from ..models.plain.model import PlainModel
 from ..models.plain.replays import Snapshot
 from ..models.plain.runs import Run
+from ..specification import SpecificationError
 
 __all__ = ["check_independence", "check_repeatable", "check_shared_data", "run_call"]
+
+_PROBED_CALLS = 10
+"""The last calls of each method that `_check_isolated` tries.  Each costs a new instance for each method.  The number is a judgement."""
 
 
 def run_call(model: PlainModel, instance: object, operation: Operation) -> Run:
@@ -52,15 +58,32 @@ def check_repeatable(model: PlainModel, operations: Sequence[Operation]) -> None
 def check_shared_data(model: PlainModel, operations: Sequence[Operation]) -> None:
     """Raise `SpecificationError` if the class has changed shared data, and its answers depend on that."""
     if model.runner.references.changed:
+        model.runner.references.keep_setup(_list_crashes(model, operations))
         check_repeatable(model, operations)
         check_repeatable(model, operations[::-1])  # a read after its write gives the same answer, whatever was there before
         _check_isolated(model, operations)
 
 
+def _list_crashes(model: PlainModel, operations: Sequence[Operation]) -> Iterator[bool]:
+    """Create an instance and run the calls.  Yield for each step whether it has raised an exception that is no refusal."""
+    try:
+        instance = model.runner.create()
+    except SpecificationError:
+        yield True
+        return
+    yield False
+    for operation in _drop_failed(model, operations):
+        run = run_call(model, instance, operation)
+        yield isinstance(run.error, Exception) and not run.is_refusal
+
+
 def _check_isolated(model: PlainModel, operations: Sequence[Operation]) -> None:
     """Raise `SpecificationError` if the calls of one instance change the first answer of another.  One call of each method is the probe."""
-    operations = list(_drop_failed(model, operations))
-    for probe in {operation.function: operation for operation in operations}.values():
+    latest: dict[str, deque[Operation]] = defaultdict(partial(deque, maxlen=_PROBED_CALLS))
+    for operation in _drop_failed(model, operations):
+        latest[operation.function].append(operation)
+    operations = sorted(chain.from_iterable(latest.values()), key=lambda operation: operation.invoked)
+    for *_, probe in latest.values():
         with model.runner.references.undo_changes():
             first = run_call(model, model.runner.create(), probe)
             answer, text = first.summarize_answer(), first.describe_answer()

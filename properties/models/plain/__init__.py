@@ -4,6 +4,8 @@
 | --- | --- |
 | `choices` | `any_value`, `any_of`, and the placeholder for a value that no reply has shown |
 | `instances` | copy and compare the instances of a class |
+| `bytecode` | read the instructions of a method |
+| `variables` | watch the variables and slots that instances share |
 | `references` | find the objects that the class's code names |
 | `calls` | bind a call to a method, and name its refusals |
 | `results` | match a method's result with a recorded one |

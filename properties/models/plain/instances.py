@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import copy
 import copyreg
+import math
 import re
 from collections import Counter, defaultdict, deque
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sized
@@ -26,6 +27,7 @@ from .choices import BOUND, CURRENT, Bindings, Placeholder, resolve
 __all__ = ["REVERSED", "WATCHED", "CollisionError", "Fingerprinter", "InstanceCopier", "find_form", "is_watched_dict"]
 
 _is_flat = SCALARS.issuperset
+_SELF_EQUAL = SCALARS - {float}
 
 _COPY_HOOKS = frozenset({"__slots__", "__getstate__", "__setstate__", "__reduce__", "__reduce_ex__", "__deepcopy__", "__new__", "__del__"})
 _ORDERED_METHODS = ("__iter__", "__reversed__", "__repr__", "__or__", "__ror__", "keys", "values", "items", "popitem", "copy")
@@ -201,7 +203,7 @@ class Fingerprinter:
         bound: The values to describe in place of placeholders.
         is_ordered: Whether the order of dicts counts.
         skips_defaults: Whether to leave out the entries that reading a `defaultdict` may have created.
-        names_types: Whether classes of one name are the same, because each instance may have defined its own.
+        names_types: Whether classes of one name are the same, because each instance may have defined its own.  So are all NaNs.
 
     Attributes:
         placeholders: The placeholders in the object.
@@ -211,6 +213,8 @@ class Fingerprinter:
     def __init__(self, bound: Bindings | None = None, *, is_ordered: bool, skips_defaults: bool = False, names_types: bool = False) -> None:
         self._bound = bound or {}
         self._names_types = names_types
+        self._scalars = _SELF_EQUAL if names_types else SCALARS
+        self._is_flat = self._scalars.issuperset
         self._is_ordered = is_ordered
         self._skips_defaults = skips_defaults
         self._seen: dict[int, tuple[Hashable, object]] = {}
@@ -220,8 +224,10 @@ class Fingerprinter:
     def describe(self, value: Any, path: Hashable = None) -> Hashable:
         """Return the form of an object.  A repeated object is described by the `path` of its first occurrence."""
         kind: Any = type(value)
-        if kind in SCALARS:
+        if kind in self._scalars:
             return value  # type: ignore[no-any-return]
+        if kind is float:
+            return math.nan if math.isnan(value) else float(value)  # in a tuple, an object equals itself
         if kind is Placeholder:
             if self._bound and value in self._bound:
                 return self.describe(self._bound[value], path)
@@ -245,12 +251,12 @@ class Fingerprinter:
             return self.describe(factory, (path, "default")), self._describe_dict(value, path)
         if kind is set or kind is frozenset:
             self.containers.append(value)
-            if _is_flat(map(type, value)):
+            if self._is_flat(map(type, value)):
                 return frozenset(value)
             forms = Counter(self.describe(item, (path, place)) for place, item in enumerate(value))
             return frozenset(forms) if len(forms) == len(value) else (frozenset(forms.items()),)
         if kind is list or kind is tuple:
-            if _is_flat(map(type, value)):
+            if self._is_flat(map(type, value)):
                 return tuple(value)
             return tuple([self.describe(item, (path, place)) for place, item in enumerate(value)])
         if _is_simple(kind) and kind is not FunctionType:
@@ -267,11 +273,13 @@ class Fingerprinter:
             default = self._describe_apart(value.default_factory())
             value = {key: item for key, item in value.items() if self._describe_apart(item) != default}
         build: Callable[[Any], Hashable] = tuple if self._is_ordered else frozenset
-        if _is_flat(map(type, value)) and _is_flat(map(type, value.values())):
+        if self._is_flat(map(type, value)) and self._is_flat(map(type, value.values())):
             return len(value), build(value.items())
-        keys = [key if type(key) in SCALARS else self.describe(key, (path, place)) for place, key in enumerate(value)]
+        keys = [key if type(key) in self._scalars else self.describe(key, (path, place)) for place, key in enumerate(value)]
         pairs = zip(keys, value.values(), strict=True)
-        return len(keys), build([(key, item if type(item) in SCALARS else self.describe(item, (path, "at", key))) for key, item in pairs])
+        return len(keys), build(
+            [(key, item if type(item) in self._scalars else self.describe(item, (path, "at", key))) for key, item in pairs]
+        )
 
     def _describe_apart(self, value: Value) -> Hashable:
         return Fingerprinter(is_ordered=False, skips_defaults=True).describe(value)

@@ -6,22 +6,25 @@ import builtins
 import inspect
 import os
 import sys
-from collections import deque
-from collections.abc import Hashable, Iterator
+from collections import ChainMap, UserDict, UserList, deque
+from collections.abc import Hashable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from enum import Enum
 from functools import lru_cache, partial
-from types import CodeType, FunctionType, ModuleType
+from types import CodeType, FunctionType, ModuleType, SimpleNamespace
 from typing import Any, TypeGuard
 from weakref import WeakKeyDictionary
 
 from ...values.kinds import SCALARS
 from .calls import list_refusal_names
-from .variables import Change, SharedVariables
+from .variables import Change, SharedSlots, SharedVariables
 
 __all__ = ["References", "is_installed", "is_standard", "list_named_errors"]
 
 _CONTAINERS = (dict, list, set, deque)
+
+_HOLDERS = (SimpleNamespace, UserDict, UserList, ChainMap)
+"""The installed classes that hold only the user's data.  Undoing a change inside another one, such as a logger, could break it."""
 
 _CHANGED: WeakKeyDictionary[type, dict[Hashable, Change]] = WeakKeyDictionary()
 """By class and key, each shared container or variable that a method has changed.  A change outlasts its check."""
@@ -70,6 +73,7 @@ class _SharedData:
     def __init__(self, root: object) -> None:
         self._root = root  # the reference keeps its id from being reused
         self._containers: list[Any] = []
+        self._slots = SharedSlots()
         self.code: list[object] = []
         seen = set()
         pending: list[Any] = [root]
@@ -80,18 +84,24 @@ class _SharedData:
             if _has_type(value, _CONTAINERS):
                 self._containers.append(value)
                 pending += value.values() if isinstance(value, dict) else value
+            elif _has_type(value, tuple | frozenset):
+                pending += value
             elif _has_type(value, type | FunctionType):
                 self.code.append(value)
-            elif not _has_type(value, Enum | ModuleType) and not is_installed(type(value)):
-                with suppress(Exception):  # it has slots, or is a proxy
+            elif _has_type(value, _HOLDERS) or not (_has_type(value, Enum | ModuleType) or is_installed(type(value))):
+                pending += self._slots.add(value)
+                with suppress(Exception):  # it has only slots, or is a proxy
                     pending.append(object.__getattribute__(value, "__dict__"))
         self._items = list(map(_copy_items, self._containers))
 
-    def list_changes(self) -> list[tuple[Any, Any]]:
-        """Return each changed container with its first items.  Without a change, that costs about 50 ns for each container."""
+    def list_changes(self, name: str) -> Iterator[Change]:
+        """Yield the changed slots and containers.  Without a change, that costs about 50 ns for each container."""
+        yield from self._slots.list_changes(name)
         if _is_equal(self._containers, self._items):
-            return []
-        return [pair for pair in zip(self._containers, self._items, strict=True) if not _is_equal(*pair)]
+            return
+        for container, items in zip(self._containers, self._items, strict=True):
+            if not _is_equal(container, items):
+                yield Change(id(container), name, items, partial(_copy_items, container), partial(_refill, container))
 
 
 class References:
@@ -147,7 +157,7 @@ class References:
 
     def _visit_data(self, name: str, value: object) -> None:
         data = self._earlier.get(id(value))
-        if data is None or data.list_changes():
+        if data is None or any(data.list_changes(name)):
             data = _SharedData(value)
         self._shared[id(value)] = name, data
         for code in data.code:
@@ -156,8 +166,7 @@ class References:
     def note_changes(self) -> None:
         """Add the shared containers and variables that have changed since the start of this check to `changed`."""
         for name, data in self._shared.values():
-            for container, items in data.list_changes():
-                change = Change(id(container), name, items, partial(_copy_items, container), partial(_refill, container))
+            for change in data.list_changes(name):
                 self.changed.setdefault(change.key, change)
         self.note_assignments()
 
@@ -165,6 +174,24 @@ class References:
         """Add only the variables.  That is cheap enough for each audit, unlike comparing a large table."""
         for change in self._variables.list_changes():
             self.changed.setdefault(change.key, change)
+
+    def keep_setup(self, crashes: Iterable[bool]) -> None:
+        """Stop undoing the new changes that the model needs and makes only once, such as those of a cached function.
+
+        Each item of `crashes` runs one call while the changes are undone.  If one crashes, the changes that none has repeated are setup.
+        """
+        new = {key: change.read() for key, change in self.changed.items() if not change.is_tried}
+        if not new:
+            return
+        unrepeated = [self.changed[key] for key in new]
+        has_crashed = False
+        with self.undo_changes():
+            for is_crash in crashes:
+                has_crashed |= is_crash
+                unrepeated = [change for change in unrepeated if _is_equal(change.read(), change.first)]
+        if has_crashed:
+            self.changed.update((change.key, change._replace(first=new[change.key])) for change in unrepeated)
+        self.changed.update((key, self.changed[key]._replace(is_tried=True)) for key in new)
 
     @contextmanager
     def undo_changes(self) -> Iterator[None]:
@@ -227,6 +254,8 @@ def _list_variables(function: FunctionType) -> Iterator[tuple[str, object]]:
             yield name, cell.cell_contents
     for number, default in enumerate(function.__defaults__ or (), 1):
         yield f"default argument {number} of {function.__qualname__}", default
+    for name, default in (function.__kwdefaults__ or {}).items():
+        yield f"default argument {name} of {function.__qualname__}", default
 
 
 def _list_names(code: CodeType) -> Iterator[str]:

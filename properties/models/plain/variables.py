@@ -1,26 +1,31 @@
-"""Watch the variables outside an instance that a model may assign: globals, free variables, and attributes of classes and modules."""
+"""Watch the variables outside an instance that a model may assign: globals, free variables, slots, and attributes of classes and modules."""
 
 from __future__ import annotations
 
-import dis
 from collections.abc import Callable, Hashable, Iterable, Iterator
-from functools import lru_cache, partial
-from types import CellType, CodeType, FunctionType, ModuleType
+from functools import partial
+from types import CellType, FunctionType, MemberDescriptorType, ModuleType
 from typing import Any, NamedTuple
 
-__all__ = ["Change", "SharedVariables"]
+from .bytecode import list_stores
+
+__all__ = ["Change", "SharedSlots", "SharedVariables"]
 
 _ABSENT = object()
 
 
 class Change(NamedTuple):
-    """A shared variable or container, and its `first` content.  `key` identifies it while it lives, and `name` is for messages."""
+    """A shared variable or container, and its `first` content.  `key` identifies it while it lives, and `name` is for messages.
+
+    `is_tried` says that the model has run since the change was undone.
+    """
 
     key: Hashable
     name: str
     first: Any
     read: Callable[[], Any]
     write: Callable[[Any], None]
+    is_tried: bool = False
 
 
 class SharedVariables:
@@ -35,7 +40,7 @@ class SharedVariables:
         attributes: dict[str, None] = {}
         for function in functions:
             cells = dict(zip(function.__code__.co_freevars, function.__closure__ or (), strict=True))
-            for instruction, name in _list_stores(function.__code__):
+            for instruction, name in list_stores(function.__code__):
                 if instruction == "STORE_ATTR":
                     attributes[name] = None
                 elif instruction == "STORE_GLOBAL":
@@ -55,6 +60,44 @@ class SharedVariables:
                 if value is not first and not name.endswith("__"):  # Python itself adds `__slotnames__`
                     read, write = partial(present.get, name, _ABSENT), partial(_write_attribute, kind, name)
                     yield Change((id(kind), name), f"{kind.__name__}.{name}", first, read, write)
+
+
+class SharedSlots:
+    """The slots of objects that all instances share."""
+
+    def __init__(self) -> None:
+        self._slots: list[tuple[MemberDescriptorType, object, object]] = []
+
+    def add(self, owner: object) -> list[object]:
+        """Watch the slots of an object, and return their values."""
+        slots = [(slot, owner, _read_slot(slot, owner)) for slot in _list_slots(type(owner))]
+        self._slots += slots
+        return [first for _, _, first in slots]
+
+    def list_changes(self, name: str) -> Iterator[Change]:
+        """Yield the slots that now hold another object.  `name` is the variable that leads to them."""
+        for slot, owner, first in self._slots:
+            if _read_slot(slot, owner) is not first:
+                yield Change((id(owner), slot), name, first, partial(_read_slot, slot, owner), partial(_write_slot, slot, owner))
+
+
+def _list_slots(kind: type) -> list[MemberDescriptorType]:
+    bases = [vars(base) for base in kind.__mro__ if "__slots__" in vars(base)]  # a member of a built-in type may be read-only
+    return [member for members in bases for member in members.values() if type(member) is MemberDescriptorType]
+
+
+def _read_slot(slot: MemberDescriptorType, owner: object) -> object:
+    try:
+        return slot.__get__(owner)
+    except AttributeError:
+        return _ABSENT
+
+
+def _write_slot(slot: MemberDescriptorType, owner: object, value: object) -> None:
+    if value is not _ABSENT:
+        slot.__set__(owner, value)
+    elif _read_slot(slot, owner) is not _ABSENT:
+        slot.__delete__(owner)
 
 
 def _watch_global(namespace: dict[str, Any], name: str) -> Change:
@@ -89,13 +132,3 @@ def _write_attribute(kind: type, name: str, value: object) -> None:
         setattr(kind, name, value)
     elif name in vars(kind):
         delattr(kind, name)
-
-
-@lru_cache(maxsize=1024)
-def _list_stores(code: CodeType) -> list[tuple[str, str]]:
-    """Return the instruction and the name of each assignment, also in inner functions."""
-    stores = [(each.opname, each.argval) for each in dis.get_instructions(code) if each.opname.startswith("STORE_")]
-    for constant in code.co_consts:
-        if isinstance(constant, CodeType):
-            stores += _list_stores(constant)
-    return stores

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import dis
 import gc
 import inspect
 import sys
@@ -12,6 +11,7 @@ from random import Random
 from types import FrameType, ModuleType
 from typing import Any
 
+from .bytecode import count_arguments
 from .references import is_standard
 
 __all__ = ["CallWatch", "call_watched", "locate_error"]
@@ -70,12 +70,6 @@ def _is_signal_handler(frame: FrameType) -> bool:
     return any(value is frame.f_back for value in values)
 
 
-def _count_arguments(frame: FrameType) -> int | None:
-    """Return the number of arguments of the call that a frame is making, or None if it unpacks them or has keywords."""
-    opcode, count = frame.f_code.co_code[frame.f_lasti : frame.f_lasti + 2]
-    return count if dis.opname[opcode] == "CALL" else None
-
-
 def _is_impure(function: Any, caller: FrameType) -> bool:
     owner = getattr(function, "__self__", None)
     if issubclass(type(owner), Random):
@@ -84,7 +78,7 @@ def _is_impure(function: Any, caller: FrameType) -> bool:
         return False
     owner_name = getattr(owner, "__name__", "")
     if owner_name == "time" and function.__name__ in _DEFAULT_CLOCKS:
-        return _count_arguments(caller) == _DEFAULT_CLOCKS[function.__name__]
+        return count_arguments(caller) == _DEFAULT_CLOCKS[function.__name__]
     return function.__name__ in _IMPURE.get(owner_name, ())
 
 

@@ -5,10 +5,11 @@ import enum
 import functools
 import io
 import itertools
+import math
 import queue
 import sqlite3
 import threading
-from collections import defaultdict, namedtuple
+from collections import UserDict, defaultdict, namedtuple
 from dataclasses import dataclass
 from types import ModuleType, SimpleNamespace
 
@@ -301,8 +302,8 @@ def define_store(where):
 @pytest.mark.parametrize("where", ["closure", "class", "other class", "default", "object", "nested"])
 @pytest.mark.parametrize("check", [lambda prop, history: prop.judge(history.operations), verdict_of])
 def test_state_that_instances_share_is_a_fault(where, check):
-    put, miss = ("put", 1, None), ("has", 1, False)
-    for history in (record(miss, put), record(put, ("has", 1, True)), overlap(put, miss)):
+    put, hit, miss = ("put", 1, None), ("has", 1, True), ("has", 1, False)
+    for history in (record(miss, put), record(put, hit), record(put, hit, ("has", 2, False)), overlap(put, miss)):
         with pytest.raises(Exception, match=r"Store\.has\(key=1\).* on two new instances.* which all instances share"):
             check(Linearizable(define_store(where)), history)
 
@@ -561,6 +562,109 @@ def test_an_assigned_shared_variable_is_a_fault_and_no_violation(make_model, cal
     monkeypatch.setitem(globals(), "LATEST", None)
     with pytest.raises(SpecificationError, match=r"(?i)changes \S*latest, which all instances share"):
         Linearizable(make_model()).judge(overlap(*calls).operations)
+
+
+@dataclass(slots=True)
+class Slotted:
+    value: object = None
+
+
+@pytest.mark.parametrize(
+    ("make_holder", "find_owner"),
+    [
+        (lambda: SimpleNamespace(value=None), lambda holder: holder),
+        (Slotted, lambda holder: holder),
+        (lambda: Slotted(Slotted()), lambda holder: holder.value),
+        (lambda: (Slotted(), 1), lambda holder: holder[0]),
+        (lambda: UserDict(cell=Slotted()), lambda holder: holder["cell"]),
+    ],
+)
+def test_shared_state_in_any_plain_holder_does_not_explain_a_later_read(make_holder, find_owner):
+    holder = make_holder()
+
+    class Register:
+        def __init__(self, *, given=holder):
+            self.owner = find_owner(given)
+
+        def put(self, value):
+            self.owner.value = value
+
+        def get(self):
+            return self.owner.value
+
+    assert judge(Register, ("put", 1, None)).status == "valid"
+    with pytest.raises(SpecificationError, match=r"changes default argument given of \S+, which all instances share"):
+        judge(Register, ("get", None, 1))
+
+
+def define_setup(kind):
+    class Settings:
+        pass
+
+    @functools.cache
+    def load():
+        Settings.limit = 10
+
+    class Limited:
+        def __init__(self):
+            self.value = 0
+            if kind == "in __init__":
+                load()
+                self.limit = Settings.limit
+
+        def put(self, value):
+            load()
+            self.value = min(value, Settings.limit)
+
+        def get(self):
+            return self.value
+
+    return Limited
+
+
+@pytest.mark.parametrize("kind", ["in __init__", "in a method"])
+def test_setup_that_runs_once_is_no_fault(kind):
+    model = define_setup(kind)
+    assert [judge(model, ("put", 11, None), ("get", None, value)).status for value in (10, 11, 10)] == ["valid", "invalid", "valid"]
+
+
+def test_shared_state_is_no_setup_although_a_read_crashes_without_it():
+    rows = {}
+
+    class Store:
+        def put(self, key):
+            rows[key] = True
+
+        def get(self, key):
+            return rows[key]
+
+    assert judge(Store, ("put", 1, None)).status == "valid"
+    with pytest.raises(SpecificationError, match="raises KeyError and returns True"):
+        judge(Store, ("get", 1, True))
+
+
+class Counted:
+    made = 0
+
+    def __init__(self):
+        Counted.made += 1
+        self.values = []
+
+    def add(self, value):
+        self.values.append(value)
+
+    def mean(self):
+        return [sum(self.values) / len(self.values) if self.values else math.inf - math.inf]
+
+
+def test_nan_is_the_same_answer_on_two_instances():
+    assert [judge(Counted, ("add", 2, None), ("mean", None, (mean,))).status for mean in (2.0, 3.0)] == ["valid", "invalid"]
+
+
+def test_a_shared_counter_costs_no_instance_for_each_call():
+    before = Counted.made
+    assert judge(Counted, *[("add", 2, None)] * 300).status == "valid"
+    assert Counted.made - before < 100
 
 
 def test_a_descriptor_is_not_read_on_its_class():
