@@ -1,8 +1,8 @@
-"""Type-check programs as users write them: the README's, the tutorials', and the cases in `tests/type_checks/`.
+"""Type-check programs as users write them: the README's, the tutorials', and the cases in `tests/project/type_checks/`.
 
 Usage: python .ci/check_types.py [--cache-dir FOLDER] [PATH ...]
 
-A path is a page of the manual, a folder of modules or one module.  A planted mistake in `tests/type_checks/` has a `type: ignore` comment
+A path is a page of the manual, a folder of modules or one module.  A planted mistake in `tests/project/type_checks/` has a `type: ignore` comment
 with its error code, so mypy reports the comment if it misses the mistake.  All programs share one run of mypy, with the project's settings.
 After `mypy -p killpoint` it therefore takes a few seconds.
 """
@@ -77,7 +77,7 @@ def write_package(path: Path, folder: Path) -> dict[str, Path]:
 def list_default_paths() -> list[Path]:
     """Return the paths that CI checks."""
     tutorials = sorted(ROOT.glob("docs/tutorial/*.md"))
-    return [ROOT / "README.md", *tutorials, *(ROOT / name for name in _EXCERPTED), ROOT / "tests/type_checks"]
+    return [ROOT / "README.md", *tutorials, *(ROOT / name for name in _EXCERPTED), ROOT / "tests/project/type_checks"]
 
 
 def main() -> int:

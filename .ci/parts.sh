@@ -4,7 +4,7 @@ read -ra pythons <<<"$(python3 .ci/declared.py pythons)"
 
 # Each of these folders of tests/ has its own pytest process, and `tests-other` has the rest.  The simulator searches the loaded modules
 # and objects, so one process with all tests would be slower.
-test_folders=(sim explore model project processes cli testing servers plugin report properties)
+test_folders=(sim explore model project sim/processes cli testing sim/servers pytest_plugin report properties)
 
 # Two workers take these parts in order.  The tests come after `readme`, whose tests they leave out, and the long ones come first.
 one_core_parts=(readme "python-${pythons[-1]}" lowest static notebooks tests-other "${test_folders[@]/#/tests-}" search distribution manual)
@@ -123,7 +123,7 @@ check_tests() {
         options=(tests "${test_folders[@]/#/--ignore=tests/}")
     fi
     if [ -z "${NIGHTLY:-}" ] && [ -e "$scratch/readme.passed" ]; then
-        options+=(-o pythonpath=tests -p passed_tests "--passed-in=$scratch/outcomes-readme-"{invariants,quick})
+        options+=(-o 'pythonpath=. tests' -p passed_tests "--passed-in=$scratch/outcomes-readme-"{invariants,quick})
     fi
     recorded pytest -q --durations=5 -m "($usual) and not real_time" "${options[@]}"
 }
@@ -151,7 +151,7 @@ check_python() {
     fi
     if [ "$1" = "${pythons[-1]}" ]; then
         packages=('httpx[http2]' 'hypercorn[trio]' trio-websocket websockets aiohttp fastapi uvicorn flask requests waitress sqlalchemy aiosqlite psutil)
-        newest_tests=(tests/conformance tests/thirdparty tests/cli/test_cli_debug{,_threads}.py)
+        newest_tests=(tests/sim/conformance tests/sim/thirdparty tests/cli/test_cli_debug{,_threads}.py)
         newest_tests+=(tests/sim/disk/test_sim_file_system.py)  # `mmap.flush` has flags only there
     fi
     make_environment "$1" "$interpreter" -e '.[quick]' "${packages[@]}"
@@ -161,10 +161,10 @@ check_python() {
         if [ "$1" = "${pythons[-1]}" ]; then
             NIGHTLY='' recorded "$pytest" -q -m 'not slow' --ignore=tests/sim
         fi
-        recorded "$pytest" -q tests/fingerprints tests/processes/test_process_trees.py
+        recorded "$pytest" -q tests/fingerprints tests/sim/processes/test_process_trees.py
     else
         recorded "$pytest" -q -m 'not slow' tests/sim/{engines,interpose,threaded,test_shared_state.py} "${newest_tests[@]}"
-        recorded "$pytest" -q -m "$usual" tests/fingerprints tests/processes/test_process_trees.py tests/sim/test_python_versions.py tests/explore/test_generated_answers.py
+        recorded "$pytest" -q -m "$usual" tests/fingerprints tests/sim/processes/test_process_trees.py tests/sim/test_python_versions.py tests/explore/test_generated_answers.py
     fi
     recorded "$pytest" -q tests/explore/test_request_hooks.py
 }
@@ -181,9 +181,9 @@ check_lowest() {
     make_environment lowest "$interpreter" -e ".[$sim_extras]" trustme --constraint "$scratch/lowest.txt"
     expect_trio lowest OLDEST_TRIO
     if [ -n "${NIGHTLY:-}" ]; then
-        NIGHTLY='' recorded "$pytest" -q -m 'medium or not slow' tests/sim tests/testing tests/plugin
+        NIGHTLY='' recorded "$pytest" -q -m 'medium or not slow' tests/sim tests/testing tests/pytest_plugin
     else
-        recorded "$pytest" -q -m 'not slow' tests/sim/{trio_engine,interpose,kernel,test_sim_codec.py,test_http_client.py} tests/testing tests/plugin
+        recorded "$pytest" -q -m 'not slow' tests/sim/{trio_engine,interpose,kernel,test_sim_codec.py,test_http_client.py} tests/testing tests/pytest_plugin
     fi
     # The fingerprints of Statehouse differ with its own oldest dependencies.
     recorded "$pytest" -q -m "$usual" tests/fingerprints tests/testing/test_hypothesis_adapter.py tests/explore/test_request_hooks.py -k 'not statehouse'
@@ -205,8 +205,8 @@ check_mistakes() {
 check_sanitizers() {
     use_everything
     KILLPOINT_CFLAGS='-Wall -Wextra -Werror -fsanitize=undefined,bounds-strict -fsanitize-undefined-trap-on-error -fstack-protector-all' \
-        recorded pytest -q -m "($usual) and not real_time" tests/processes/test_process_{trees,sockets,files,guards,descriptors,ipc}.py \
-        tests/processes/test_{go_programs,trapped_calls}.py tests/conformance/test_process_conformance.py tests/servers/test_redis_host.py
+        recorded pytest -q -m "($usual) and not real_time" tests/sim/processes/test_process_{trees,sockets,files,guards,descriptors,ipc}.py \
+        tests/sim/processes/test_{go_programs,trapped_calls}.py tests/sim/conformance/test_process_conformance.py tests/sim/servers/test_redis_host.py
 }
 
 # Uses a wheel in another environment, from an empty folder.

@@ -12,6 +12,9 @@ import sys
 from importlib import import_module
 from typing import TYPE_CHECKING
 
+# An editable installation reaches this folder through a symbolic link.  Debuggers match breakpoints by the real path.
+__path__[:] = map(os.path.realpath, __path__)
+
 from . import _unpatched, _unrewritten
 from ._compat import finder as _finder
 

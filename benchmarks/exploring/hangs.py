@@ -40,7 +40,7 @@ def measure(service: str, command: str, checkout: Path) -> float:
     """Return the CPU seconds of one command."""
     arguments, expected = COMMANDS[command]
     with tempfile.TemporaryDirectory() as folder:
-        shutil.copy(ROOT / "benchmarks" / "services" / f"{service}.py", folder)
+        shutil.copy(ROOT / "benchmarks" / "systems" / "services" / f"{service}.py", folder)
         Path(folder, "hang.json").write_text(encode_hang(service))
         process, _wall, seconds = time_module("killpoint", command, "hang.json", *arguments, folder=folder, checkout=checkout)
     if process.returncode != expected or not any(words in process.stdout for words in ("NoHang", "hangs were not")):

@@ -77,7 +77,7 @@ def measure(kind: type[MachineCore], jobs: int, examples: int, seconds: float) -
 def main() -> None:
     """Measure, and print the table."""
     parser = Parser(__doc__)
-    protocols = sorted(path.stem for path in (ROOT / "benchmarks/protocols").glob("[a-z]*.py"))
+    protocols = sorted(path.stem for path in (ROOT / "benchmarks/systems/protocols").glob("[a-z]*.py"))
     parser.add_argument("--protocol", choices=protocols, default="quorum_register")
     parser.add_argument("--jobs", type=parse_count, default=2)
     parser.add_argument("--seconds", type=parse_count, default=24, help="the length of each search with one job")

@@ -35,15 +35,15 @@ from killpoint.explore.catalog import find_scenario
 from killpoint.explore.support.options import ExploreOptions, use
 
 CASES = {
-    "protocol/multi_paxos": "benchmarks/protocols/multi_paxos.py:MultiPaxos",
-    "protocol/quorum_register": "benchmarks/protocols/quorum_register.py:QuorumRegister",
-    "protocol/raft_tcp": "benchmarks/protocols/raft_tcp.py:Raft",
-    "app/aiohttp": "benchmarks/services/aiohttp_retry.py:Corrected",
-    "app/flask": "benchmarks/services/flask_pid_file.py:Corrected",
+    "protocol/multi_paxos": "benchmarks/systems/protocols/multi_paxos.py:MultiPaxos",
+    "protocol/quorum_register": "benchmarks/systems/protocols/quorum_register.py:QuorumRegister",
+    "protocol/raft_tcp": "benchmarks/systems/protocols/raft_tcp.py:Raft",
+    "app/aiohttp": "benchmarks/systems/services/aiohttp_retry.py:Corrected",
+    "app/flask": "benchmarks/systems/services/flask_pid_file.py:Corrected",
     "app/statehoused": "examples/bundled/statehouse_daemon.py:Daemon",
-    "machine/atomic_commit": "benchmarks/protocols/atomic_commit.py:AtomicCommit",
+    "machine/atomic_commit": "benchmarks/systems/protocols/atomic_commit.py:AtomicCommit",
     "machine/civictrust": "civictrust",
-    "machine/socket_journal": "benchmarks/services/socket_journal.py:Corrected",
+    "machine/socket_journal": "benchmarks/systems/services/socket_journal.py:Corrected",
 }
 
 PHASES = {

@@ -22,7 +22,7 @@ from killpoint.explore.catalog import find_scenario
 from killpoint.sim.record import Record
 from killpoint.sim.recovery.hangs import HangCheck
 
-PROTOCOLS = sorted((ROOT / "benchmarks" / "protocols").glob("*.py"))
+PROTOCOLS = sorted((ROOT / "benchmarks" / "systems" / "protocols").glob("*.py"))
 SCENARIOS = ["civictrust", "statehouse", "shardex", *(f"{path}:SCENARIO" for path in PROTOCOLS)]
 
 

@@ -6,7 +6,7 @@ Each search runs in a new process, and nothing is shrunk.  Seconds are CPU time,
 A limit of 0 skips those searches.  The exit code is 1 if a correction fails, or else 2 if a search has no definite result.
 
 The pairs were written from the manual, without looking at the simulator or the generator.  Do not adapt a pair to the search.
-To shrink a failure, run `killpoint explore benchmarks/process_bugs/scenarios.py:NAME_bug`, or the same with `NAME_correction`.
+To shrink a failure, run `killpoint explore benchmarks/systems/process_bugs/scenarios.py:NAME_bug`, or the same with `NAME_correction`.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from collections import Counter
 from concurrent.futures import ProcessPoolExecutor
 from typing import NamedTuple
 
-from benchmarks.process_bugs import scenarios
+from benchmarks.systems.process_bugs import scenarios
 from benchmarks.support.command import Parser, Table
 from benchmarks.support.optional import INCOMPLETE, has_packages
 from benchmarks.support.processes import read_total_cpu

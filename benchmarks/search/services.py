@@ -17,7 +17,7 @@ from benchmarks.support.command import Parser, Table, parse_count
 from benchmarks.support.optional import INCOMPLETE, can_run
 from benchmarks.support.processes import Timing, time_module
 
-FOLDER = ROOT / "benchmarks" / "services"
+FOLDER = ROOT / "benchmarks" / "systems" / "services"
 SERVICES = sorted(path.stem for path in FOLDER.glob("[!_]*.py"))
 VALID, INVALID, UNKNOWN = range(3)
 EXPECTED_EXIT_CODES = {"Broken": {INVALID, UNKNOWN}, "Corrected": {VALID}}

@@ -40,7 +40,7 @@ def main() -> int:
     parser.add_argument("--examples", type=int, default=150, help="the most schedules for a broken system")
     parser.add_argument("--correct", type=int, default=150, help="the schedules for a correct system, with the first seed")
     options = parser.parse_args()
-    package = importlib.import_module(f"benchmarks.textbook.{options.part}")
+    package = importlib.import_module(f"benchmarks.systems.textbook.{options.part}")
     names = options.names or [module.name for module in pkgutil.iter_modules(package.__path__)]
     finds: Counter[int] = Counter()
     alarms = 0

@@ -124,7 +124,7 @@ def main() -> int:
     options = parser.parse_args()
     ratios, alarms = [], 0
     for name in options.cases:
-        module = importlib.import_module(f"benchmarks.textbook.{name}")
+        module = importlib.import_module(f"benchmarks.systems.textbook.{name}")
         seeds = range(1, options.seeds + 1)
         plain = [count_schedules(machine(module.Bad), seed, options.runs) for seed in seeds]
         ruled = [count_schedules(make_machine(RULES[name], module.Bad), seed, options.runs) for seed in seeds]

@@ -68,8 +68,8 @@ NATS = Release("nats-server", "2.9.10", "/usr/sbin/nats-server")
 FINDINGS = {
     "mongodb-rollback": Finding(
         "MONGOD",
-        affected=Subject("benchmarks/findings/mongodb.py:OneCopy", MONGODB),
-        control=Subject("benchmarks/findings/mongodb.py:Majority", MONGODB),
+        affected=Subject("benchmarks/systems/findings/mongodb.py:OneCopy", MONGODB),
+        control=Subject("benchmarks/systems/findings/mongodb.py:Majority", MONGODB),
         property="Durable",
         driver="pymongo",
     ),
@@ -83,20 +83,20 @@ FINDINGS = {
     ),
     "etcd-lock": Finding(
         "ETCD",
-        affected=Subject("benchmarks/findings/etcd.py:Locks", ETCD_3_4_3),
-        control=Subject("benchmarks/findings/etcd.py:FencedLocks", ETCD_3_4_3),
+        affected=Subject("benchmarks/systems/findings/etcd.py:Locks", ETCD_3_4_3),
+        control=Subject("benchmarks/systems/findings/etcd.py:FencedLocks", ETCD_3_4_3),
         property="NoDuplicates(read)",
     ),
     "etcd-lost-write": Finding(
         "ETCD",
-        affected=Subject("benchmarks/findings/etcd.py:Writes", ETCD_3_4_3),
-        control=Subject("benchmarks/findings/etcd.py:Writes", ETCD_3_4_23),
+        affected=Subject("benchmarks/systems/findings/etcd.py:Writes", ETCD_3_4_3),
+        control=Subject("benchmarks/systems/findings/etcd.py:Writes", ETCD_3_4_23),
         property="Durable(add)",
     ),
     "etcd-watch": Finding(
         "ETCD",
-        affected=Subject("benchmarks/findings/etcd.py:Watches", ETCD_3_4_23),
-        control=Subject("benchmarks/findings/etcd.py:UncompactedWatches", ETCD_3_4_23),
+        affected=Subject("benchmarks/systems/findings/etcd.py:Watches", ETCD_3_4_23),
+        control=Subject("benchmarks/systems/findings/etcd.py:UncompactedWatches", ETCD_3_4_23),
         property="NoCrash",
         reason="AssertionError",
     ),

@@ -65,7 +65,7 @@ def _list_fixed_folders() -> Iterator[tuple[str, tuple[Owner, str]]]:
     package = Path(sys.modules["killpoint"].__path__[0])
     for folder in (package, package.resolve()):
         yield str(folder), (Owner.KILLPOINT, "killpoint")
-    for part in ("sim", "real", "properties", "explore", "report", "model"):  # in a checkout, the package links to these folders
+    for part in ("sim", "properties", "model"):  # in a checkout, the package links to these folders
         for folder in ((package / part).resolve(), Path(__file__).parents[2] / part):
             yield str(folder), (Owner.KILLPOINT, f"killpoint/{part}")
     for name in _SCHEDULER:

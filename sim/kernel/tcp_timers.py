@@ -1,7 +1,7 @@
 """The timers that a program can set on a TCP connection: keep-alive and `TCP_USER_TIMEOUT`.
 
 Keep-alive watches only a connection that has nothing to deliver, and the user timeout watches one that has.  So a program needs both to
-notice a dead peer soon.  `tests/conformance/test_timer_conformance.py` compares them with Linux.
+notice a dead peer soon.  `tests/sim/conformance/test_timer_conformance.py` compares them with Linux.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Each planted bug in benchmarks/production has a schedule that exposes it, and that the correct system passes."""
+"""Each planted bug in benchmarks/systems/production has a schedule that exposes it, and that the correct system passes."""
 
 import importlib
 from pathlib import Path
@@ -7,7 +7,7 @@ import pytest
 
 from killpoint.sim.session import run
 
-FOLDER = Path(__file__).resolve().parents[2] / "benchmarks" / "production"
+FOLDER = Path(__file__).resolve().parents[2] / "benchmarks" / "systems" / "production"
 
 
 @pytest.mark.slow

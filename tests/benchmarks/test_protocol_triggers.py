@@ -1,4 +1,4 @@
-"""Each planted bug in benchmarks/protocols has a schedule that exposes it, and that the correct protocol passes."""
+"""Each planted bug in benchmarks/systems/protocols has a schedule that exposes it, and that the correct protocol passes."""
 
 import importlib.util
 import sys
@@ -10,7 +10,7 @@ import pytest
 from killpoint import Inject
 from killpoint.sim.session import run
 
-PROTOCOLS = Path(__file__).resolve().parents[2] / "benchmarks" / "protocols"
+PROTOCOLS = Path(__file__).resolve().parents[2] / "benchmarks" / "systems" / "protocols"
 
 
 def load(path: Path) -> ModuleType:

@@ -11,7 +11,7 @@ from killpoint.sim import codec
 
 @pytest.fixture(autouse=True)
 def prefer_protocols(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.syspath_prepend(ROOT / "benchmarks" / "protocols")  # also restores the path, which `load` extends
+    monkeypatch.syspath_prepend(ROOT / "benchmarks" / "systems" / "protocols")  # also restores the path, which `load` extends
 
 
 def test_the_last_faulty_call_is_not_a_harmless_call_before_or_after_it() -> None:

@@ -20,7 +20,7 @@ def test_module():
 """,
     "killpoint/__init__.py": "LIMIT = 1\n",
     "examples/limit.py": "from killpoint import LIMIT\nassert LIMIT == 1\n",
-    "tests/servers/test_limit.py": """
+    "tests/sim/servers/test_limit.py": """
 import runpy
 from killpoint import LIMIT
 
@@ -37,7 +37,7 @@ def test_never_passed():
     "tests/sim/test_internal.py": "import killpoint\ndef test_limit():\n    assert killpoint.LIMIT == 1\n",
     "tests/releases/differences.toml": "",
 }
-EXAMPLE = "tests/servers/test_limit.py::TestExample::test_runs"
+EXAMPLE = "tests/sim/servers/test_limit.py::TestExample::test_runs"
 
 
 @pytest.fixture

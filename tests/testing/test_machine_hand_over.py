@@ -14,7 +14,7 @@ from killpoint import Call, Cluster, ClusterMachine, Inject, PropertyFailedError
 from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.sim.session import run
 
-sys.path.insert(0, str(Path(__file__).parents[2] / "benchmarks" / "protocols"))
+sys.path.insert(0, str(Path(__file__).parents[2] / "benchmarks" / "systems" / "protocols"))
 from multi_paxos import SCENARIO as Paxos
 
 

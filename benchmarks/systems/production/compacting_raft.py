@@ -1,6 +1,6 @@
 """A key-value store on Raft with pre-votes, quorum checks and snapshots, after etcd, with four planted bugs.
 
-killpoint explore benchmarks/production/compacting_raft.py:CompactingRaft --mutant snapshot-merged
+killpoint explore benchmarks/systems/production/compacting_raft.py:CompactingRaft --mutant snapshot-merged
 """
 
 import math
@@ -304,7 +304,7 @@ class UnsyncedCompaction(CompactingRaft):
     hosts = make_hosts(_UnsyncedCompaction, NODES)
 
 
-_schedule = partial(make_schedule, "benchmarks/production/compacting_raft.py:CompactingRaft")
+_schedule = partial(make_schedule, "benchmarks/systems/production/compacting_raft.py:CompactingRaft")
 
 SCENARIO = CompactingRaft
 TRIGGERS: dict[str, Schedule] = {

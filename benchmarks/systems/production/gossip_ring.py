@@ -1,6 +1,6 @@
 """A ring of nine nodes with gossip, quorums and hinted handoff, after Cassandra, with four planted bugs.
 
-killpoint explore benchmarks/production/gossip_ring.py:GossipRing --mutant overflow-not-repaired
+killpoint explore benchmarks/systems/production/gossip_ring.py:GossipRing --mutant overflow-not-repaired
 """
 
 import zlib
@@ -277,7 +277,7 @@ class SlotsLeak(GossipRing):
     hosts = make_hosts(_SlotsLeak, NODES)
 
 
-_schedule = partial(make_schedule, "benchmarks/production/gossip_ring.py:GossipRing")
+_schedule = partial(make_schedule, "benchmarks/systems/production/gossip_ring.py:GossipRing")
 _, _NEIGHBOUR, _VICTIM = RANGES[find_range("k1")]
 
 SCENARIO = GossipRing

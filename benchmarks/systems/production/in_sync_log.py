@@ -1,6 +1,6 @@
 """A key-value store on a log with in-sync replicas and a controller, after Kafka, with four planted bugs.
 
-killpoint explore benchmarks/production/in_sync_log.py:InSyncLog --mutant uncapped-backoff
+killpoint explore benchmarks/systems/production/in_sync_log.py:InSyncLog --mutant uncapped-backoff
 """
 
 from dataclasses import dataclass
@@ -312,7 +312,7 @@ class JoinsAfterOneBatch(InSyncLog):
     hosts = make_hosts(_JoinsAfterOneBatch, BROKERS)
 
 
-_schedule = partial(make_schedule, "benchmarks/production/in_sync_log.py:InSyncLog")
+_schedule = partial(make_schedule, "benchmarks/systems/production/in_sync_log.py:InSyncLog")
 
 SCENARIO = InSyncLog
 TRIGGERS: dict[str, Schedule] = {

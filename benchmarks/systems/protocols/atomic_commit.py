@@ -2,7 +2,7 @@
 
 A put is a transaction on all participants, and a get asks one participant.  `TRIGGERS` has a schedule for each planted bug.
 
-    killpoint explore benchmarks/protocols/atomic_commit.py:AtomicCommit --mutant torn-tail-kept
+    killpoint explore benchmarks/systems/protocols/atomic_commit.py:AtomicCommit --mutant torn-tail-kept
 """
 
 import zlib
@@ -348,7 +348,7 @@ def _trigger(*injections):
     put = Call(0.25, "c1", "put", {"key": "x", "value": 1})
     gets = [Call(at, "c2", "get", {"key": "x"}) for at in (2.0, 2.1, 2.2)]
     actions = sorted([*injections, put, *gets], key=lambda action: action.at)
-    return Schedule("benchmarks/protocols/atomic_commit.py:AtomicCommit", seed=0, actions=tuple(actions), budget="unlimited")
+    return Schedule("benchmarks/systems/protocols/atomic_commit.py:AtomicCommit", seed=0, actions=tuple(actions), budget="unlimited")
 
 
 TRIGGERS: dict[str, Schedule] = {

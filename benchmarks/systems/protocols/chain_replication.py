@@ -3,7 +3,7 @@
 Reads and writes enter at the head, which answers once the tail has stored them.  The service removes silent nodes.  A node that returns
 copies the tail's log and becomes the new tail.  `TRIGGERS` has a schedule for each planted bug.
 
-    killpoint explore benchmarks/protocols/chain_replication.py:ChainReplication
+    killpoint explore benchmarks/systems/protocols/chain_replication.py:ChainReplication
 """
 
 import zlib
@@ -366,7 +366,7 @@ def _kill(at, node, seconds):
 def _trigger(*actions):
     """Return a schedule of the actions and a last read."""
     get = Call(3.5, "c2", "get", {"key": "x"})
-    return Schedule("benchmarks/protocols/chain_replication.py:ChainReplication", seed=0, actions=(*actions, get), budget="unlimited")
+    return Schedule("benchmarks/systems/protocols/chain_replication.py:ChainReplication", seed=0, actions=(*actions, get), budget="unlimited")
 
 
 TRIGGERS: dict[str, Schedule] = {

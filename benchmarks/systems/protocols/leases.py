@@ -3,7 +3,7 @@
 The worker that holds the lease answers reads from memory, and writes through to the store.  Time protects the reads, and the token
 protects the writes.  `TRIGGERS` has a schedule for each planted bug.
 
-    killpoint explore benchmarks/protocols/leases.py:Leases
+    killpoint explore benchmarks/systems/protocols/leases.py:Leases
 """
 
 import time
@@ -313,7 +313,7 @@ def _kill(at, host, seconds):
 
 
 def _trigger(*actions):
-    return Schedule("benchmarks/protocols/leases.py:Leases", seed=0, actions=actions, budget="unlimited")
+    return Schedule("benchmarks/systems/protocols/leases.py:Leases", seed=0, actions=actions, budget="unlimited")
 
 
 TRIGGERS: dict[str, Schedule] = {

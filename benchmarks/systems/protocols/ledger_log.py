@@ -3,7 +3,7 @@
 The log is a list of ledgers.  Each ledger has one writer, which sends every entry to three bookies and waits for two.  The next writer fences
 the ledger, finds its end, and closes it in the metadata store.  `TRIGGERS` has a schedule for each planted bug.
 
-    killpoint explore benchmarks/protocols/ledger_log.py:LedgerLog
+    killpoint explore benchmarks/systems/protocols/ledger_log.py:LedgerLog
 """
 
 import zlib
@@ -395,7 +395,7 @@ def _read(at, client="c2"):
 
 def _trigger(*actions):
     """Return a schedule of the actions.  w1 is the first writer."""
-    return Schedule("benchmarks/protocols/ledger_log.py:LedgerLog", seed=0, actions=actions, budget="unlimited")
+    return Schedule("benchmarks/systems/protocols/ledger_log.py:LedgerLog", seed=0, actions=actions, budget="unlimited")
 
 
 TRIGGERS: dict[str, Schedule] = {

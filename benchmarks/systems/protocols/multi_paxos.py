@@ -1,6 +1,6 @@
 """A key-value store on Multi-Paxos over messages, with five planted bugs.
 
-killpoint explore benchmarks/protocols/multi_paxos.py:MultiPaxos --mutant own-value-wins
+killpoint explore benchmarks/systems/protocols/multi_paxos.py:MultiPaxos --mutant own-value-wins
 """
 
 from functools import partial

@@ -1,6 +1,6 @@
 """Multi-writer ABD registers on five hosts without a leader, with five planted bugs.
 
-killpoint explore benchmarks/protocols/quorum_register.py:QuorumRegister --mutant volatile-repair
+killpoint explore benchmarks/systems/protocols/quorum_register.py:QuorumRegister --mutant volatile-repair
 """
 
 import math

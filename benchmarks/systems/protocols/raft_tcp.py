@@ -1,6 +1,6 @@
 """A key-value store on Raft over asyncio TCP streams, with five planted bugs.
 
-killpoint explore benchmarks/protocols/raft_tcp.py:Raft --mutant vote-by-length
+killpoint explore benchmarks/systems/protocols/raft_tcp.py:Raft --mutant vote-by-length
 """
 
 import asyncio

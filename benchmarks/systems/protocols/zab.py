@@ -3,7 +3,7 @@
 The server with the newest history starts an epoch, synchronizes a follower, and then broadcasts transactions.  With three servers, the leader
 and any follower are a quorum.  `TRIGGERS` has a schedule for each planted bug.
 
-    killpoint explore benchmarks/protocols/zab.py:Zab
+    killpoint explore benchmarks/systems/protocols/zab.py:Zab
 """
 
 import zlib
@@ -389,7 +389,7 @@ def _get(at, key):
 
 def _trigger(*actions):
     """Return a schedule of the actions.  z3 is the first leader."""
-    return Schedule("benchmarks/protocols/zab.py:Zab", seed=0, actions=actions, budget="unlimited")
+    return Schedule("benchmarks/systems/protocols/zab.py:Zab", seed=0, actions=actions, budget="unlimited")
 
 
 TRIGGERS: dict[str, Schedule] = {

@@ -1,6 +1,6 @@
 """The functions of `os` that change names on a host's disk.
 
-Errors are checked in the order in which Linux checks them.  `tests/conformance` compares them with the real kernel.
+Errors are checked in the order in which Linux checks them.  `tests/sim/conformance` compares them with the real kernel.
 """
 
 from __future__ import annotations

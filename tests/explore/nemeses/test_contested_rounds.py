@@ -3,7 +3,7 @@
 import pytest
 from test_bridge_restart import Paxos
 
-from benchmarks.textbook.design import election_votes
+from benchmarks.systems.textbook.design import election_votes
 from killpoint.explore.campaign import search
 from killpoint.explore.campaign.coverage import make_empty_tally
 from killpoint.explore.generate import generate_named

@@ -17,7 +17,7 @@ from killpoint.report.campaigns.failover import describe_failover
 from killpoint.report.campaigns.stats import Tally
 from killpoint.sim.session import run
 
-sys.path.insert(0, str(Path(__file__).parents[3] / "benchmarks" / "protocols"))
+sys.path.insert(0, str(Path(__file__).parents[3] / "benchmarks" / "systems" / "protocols"))
 from multi_paxos import SCENARIO as Paxos
 from quorum_register import SCENARIO as Leaderless
 

@@ -15,7 +15,7 @@ from killpoint.explore.nemeses.director import nemesis, tuning
 from killpoint.explore.nemeses.director.hand_overs import Sides
 from killpoint.explore.nemeses.director.phases import Director
 
-sys.path.insert(0, str(Path(__file__).parents[3] / "benchmarks" / "protocols"))
+sys.path.insert(0, str(Path(__file__).parents[3] / "benchmarks" / "systems" / "protocols"))
 from multi_paxos import SCENARIO as Paxos
 
 RUNS, PHASES = 12, 5

@@ -41,7 +41,7 @@ def test_every_built_in_nemesis_is_used_by_default_for_some_scenario_unless_it_i
     used = usage(CivicTrust, 300, may_direct=False) + usage(ReplicatedRegister, 300) + usage(Store, 30) + usage(Pooled, 30)
     on_request = {"leader-pause", "single-failover", "stale-leader", "crash-pairs"}
     on_request |= {"pause-race", "chains", "held-messages", "stop-writing", "read-again"}
-    for_apps = {"first-start"}  # see tests/processes/test_first_start.py
+    for_apps = {"first-start"}  # see tests/sim/processes/test_first_start.py
     for_transactions = {"transaction-races"}  # see tests/explore/test_transactions.py
     for_others = {"contested-elections", "forks"}  # see test_contested_rounds.py and test_forks.py
     assert set(used) == set(available()) - on_request - for_apps - for_transactions - for_others

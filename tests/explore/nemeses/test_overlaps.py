@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 import trio
 
-from benchmarks.textbook.design import check_then_delete, group_commit, read_without_write_back, stale_set
+from benchmarks.systems.textbook.design import check_then_delete, group_commit, read_without_write_back, stale_set
 from killpoint import Failed, Inject, Scenario, faults, operation
 from killpoint.explore.campaign import search
 from killpoint.explore.campaign.coverage import make_empty_tally

@@ -14,7 +14,7 @@ import file_programs  # noqa: F401  # registers its programs
 import socket_and_clock_programs  # noqa: F401
 from both_kernels import DIFFERENT, SAME, Host, run_on_linux
 
-PAGE = Path(__file__).parents[2] / "docs/reference/file-system.md"
+PAGE = Path(__file__).parents[3] / "docs/reference/file-system.md"
 
 NOT_EVERYWHERE = {
     "access_time": "the real file system is mounted with noatime",

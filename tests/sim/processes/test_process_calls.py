@@ -1,4 +1,4 @@
-"""Calls of process hosts that `tests/conformance` cannot compare, because they involve a search, a fault, the project or other hosts."""
+"""Calls of process hosts that `tests/sim/conformance` cannot compare, because they involve a search, a fault, the project or other hosts."""
 
 import os
 import socket

@@ -1,4 +1,4 @@
-"""System V semaphores and message queues belong to their host.  `tests/conformance` compares their calls with Linux."""
+"""System V semaphores and message queues belong to their host.  `tests/sim/conformance` compares their calls with Linux."""
 
 import pytest
 from process_runs import play, printed

@@ -9,7 +9,7 @@ import pytest
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("needs_redis")]
 
-EXAMPLE = Path(__file__).resolve().parents[2] / "examples" / "celery_jobs"
+EXAMPLE = Path(__file__).resolve().parents[3] / "examples" / "celery_jobs"
 
 # The pause holds a popped job in the worker's socket.
 PROGRAM = """

@@ -14,7 +14,7 @@ import pytest
 from killpoint import Call, Schedule
 from killpoint.sim.session import run
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 EXAMPLE = ROOT / "examples" / "postgres_isolation.py"
 PAGE = (ROOT / "docs" / "how-to" / "check-isolation.md").read_text(encoding="utf-8")
 

@@ -24,7 +24,7 @@ from killpoint.sim.session import run
 pytest_plugins = ["pytester"]
 pytestmark = pytest.mark.slow
 
-EXAMPLE = Path(__file__).parents[2] / "examples/guides/lost_update.py"
+EXAMPLE = Path(__file__).parents[3] / "examples/guides/lost_update.py"
 CACHE = os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache"
 """pytester moves the home folder, and a new cache would cost a compilation and an `initdb`."""
 IMPORTS = "from concurrent.futures import ThreadPoolExecutor\nimport pytest\nfrom killpoint import servers\n"

@@ -15,7 +15,7 @@ from killpoint.sim.session import run
 
 pytestmark = [pytest.mark.slow, pytest.mark.nightly, pytest.mark.usefixtures("needs_postgres")]
 
-EXAMPLE = Path(__file__).resolve().parents[2] / "examples/patroni_orders.py"
+EXAMPLE = Path(__file__).resolve().parents[3] / "examples/patroni_orders.py"
 ACTIONS = (
     Call(0.5, "c1", "add", {"order": 1}),
     Inject(0.6, faults.Partition(target="primary", duration=26.0)),

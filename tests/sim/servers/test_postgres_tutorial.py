@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[3]
 EXAMPLE = ROOT / "examples" / "django_postgres"
 PAGE = (ROOT / "docs" / "tutorial" / "postgres.md").read_text(encoding="utf-8")
 

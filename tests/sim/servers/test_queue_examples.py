@@ -14,7 +14,7 @@ from killpoint.sim.session import Session
 
 pytestmark = pytest.mark.slow
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 
 
 def run_killpoint(*arguments):

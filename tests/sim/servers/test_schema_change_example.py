@@ -7,7 +7,7 @@ import pytest
 
 from killpoint.explore.generate import generate_named
 
-SCENARIO = Path(__file__).resolve().parents[2] / "examples/schema_change/scenario.py"
+SCENARIO = Path(__file__).resolve().parents[3] / "examples/schema_change/scenario.py"
 
 
 @pytest.mark.slow

@@ -31,7 +31,7 @@ from killpoint.real.disk import RealDisk
 
 pytestmark = pytest.mark.slow
 
-RUNBOOK = Path(__file__).parents[3] / "docs" / "recovery-runbook.txt"
+RUNBOOK = Path(__file__).parents[4] / "docs" / "recovery-runbook.txt"
 CASES = ("CRASH", "PARTITION", "KEY COMPROMISE", "HANG", "RESTORE", "STOLEN FOLDER", "LOST LOG", "DEAD DISK", "REMOVE NODE", "ADD NODE")
 CASES += ("OLD NODE", "SLOW DISK", "FULL DISK")
 PAGE = 66
@@ -219,7 +219,7 @@ def test_key_compromise(running, tmp_path):
     assert [*verdicts(running, "mint-3").values()] == ["VALID"] * 3  # the repeated request, one successor, one test of the new key
     # Only the rotation of the secrets stops this, which `test_stolen_folder.py` shows.  So the runbook must lead there.
     assert running.run("issue", "--key", copy, "--issuer", "mint", "--subject", "unwanted").code == 0
-    assert "follow STOLEN FOLDER" in (Path(__file__).parents[3] / "docs/recovery-runbook.txt").read_text()
+    assert "follow STOLEN FOLDER" in (Path(__file__).parents[4] / "docs/recovery-runbook.txt").read_text()
 
 
 @pytest.mark.real_time

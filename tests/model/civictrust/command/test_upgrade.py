@@ -65,7 +65,7 @@ class ReleasedCluster(RealCluster):
 def made(tmp_path):
     if shutil.which("git") is None:
         pytest.skip("needs git")
-    archive = subprocess.run(["git", "archive", RELEASE, *PACKAGES], cwd=Path(__file__).parents[3], capture_output=True, check=False)
+    archive = subprocess.run(["git", "archive", RELEASE, *PACKAGES], cwd=Path(__file__).parents[4], capture_output=True, check=False)
     if archive.returncode:
         pytest.skip("needs a git checkout with the history back to release 0.8.0")
     (tmp_path / "release").mkdir()
