@@ -2,9 +2,9 @@
 
 read -ra pythons <<<"$(python3 .ci/declared.py pythons)"
 
-# Each of these folders of tests/ has its own pytest process, and `tests-other` has the rest.  The simulator searches the loaded modules
-# and objects, so one process with all tests would be slower.
-test_folders=(sim explore model project sim/processes cli testing sim/servers pytest_plugin report properties)
+# Each of these folders of tests/ has its own pytest process, and `tests-other` has the rest.  A hyphen stands for a slash.
+# The simulator searches the loaded modules and objects, so one process with all tests would be slower.
+test_folders=(sim explore model project sim-processes cli testing sim-servers pytest_plugin report properties)
 
 # Two workers take these parts in order.  The tests come after `readme`, whose tests they leave out, and the long ones come first.
 one_core_parts=(readme "python-${pythons[-1]}" lowest static notebooks tests-other "${test_folders[@]/#/tests-}" search distribution manual)
@@ -28,8 +28,8 @@ find_group() {
     case $1 in
         readme | distribution | manual | notebooks | static) echo product ;;
         python-* | lowest) echo versions ;;
-        tests-sim | tests-processes | tests-servers | tests-model | real-time) echo simulator ;;
-        tests-explore | tests-testing | tests-plugin | search) echo exploration ;;
+        tests-sim | tests-sim-* | tests-model | real-time) echo simulator ;;
+        tests-explore | tests-testing | tests-pytest_plugin | search) echo exploration ;;
         *) echo rest ;;
     esac
 }
@@ -116,8 +116,11 @@ check_static() {
 
 # Runs the tests of one folder in the main environment.
 check_tests() {
-    local options=("tests/$1")
+    local options=("tests/${1//-//}")
     use_everything
+    if [ "$1" = sim ]; then
+        options+=(--ignore=tests/sim/{processes,servers})
+    fi
     if [ "$1" = other ]; then
         expect_trio dev NEWEST_TRIO
         options=(tests "${test_folders[@]/#/--ignore=tests/}")
@@ -131,9 +134,9 @@ check_tests() {
 check_real_time() {
     local paths
     use_everything
-    # Collecting all tests would take a third of this part's time.  tests/releases gets its markers from its conftest.py.
+    # Collecting all tests would take a third of this part's time.
     mapfile -t paths < <(grep -rl --include='test_*.py' real_time tests | sort)
-    real_time_tests "$usual" "${paths[@]}" tests/releases
+    real_time_tests "$usual" "${paths[@]}"
 }
 
 # Runs the tests that depend on the interpreter's internals or its standard library, with another version of Python.
@@ -157,7 +160,7 @@ check_python() {
     make_environment "$1" "$interpreter" -e '.[quick]' "${packages[@]}"
     use_programs
     if [ -n "${NIGHTLY:-}" ]; then
-        NIGHTLY='' recorded "$pytest" -q -m 'medium or not slow' tests/sim "${newest_tests[@]}"
+        NIGHTLY='' recorded "$pytest" -q -m 'medium or not slow' tests/sim --ignore=tests/sim/{processes,servers} "${newest_tests[@]}"
         if [ "$1" = "${pythons[-1]}" ]; then
             NIGHTLY='' recorded "$pytest" -q -m 'not slow' --ignore=tests/sim
         fi
@@ -181,7 +184,7 @@ check_lowest() {
     make_environment lowest "$interpreter" -e ".[$sim_extras]" trustme --constraint "$scratch/lowest.txt"
     expect_trio lowest OLDEST_TRIO
     if [ -n "${NIGHTLY:-}" ]; then
-        NIGHTLY='' recorded "$pytest" -q -m 'medium or not slow' tests/sim tests/testing tests/pytest_plugin
+        NIGHTLY='' recorded "$pytest" -q -m 'medium or not slow' tests/sim --ignore=tests/sim/{processes,servers} tests/testing tests/pytest_plugin
     else
         recorded "$pytest" -q -m 'not slow' tests/sim/{trio_engine,interpose,kernel,test_sim_codec.py,test_http_client.py} tests/testing tests/pytest_plugin
     fi

@@ -15,8 +15,7 @@ from typing import TYPE_CHECKING
 # An editable installation reaches this folder through a symbolic link.  Debuggers match breakpoints by the real path.
 __path__[:] = map(os.path.realpath, __path__)
 
-from . import _unpatched, _unrewritten
-from ._compat import finder as _finder
+from . import _unpatched, _unrewritten  # noqa: E402
 
 if TYPE_CHECKING:
     from . import nemeses, servers, strategies
@@ -140,14 +139,12 @@ _HOMES = {
 _HOME = {name: module for module, names in _HOMES.items() for name in names}
 # `plots` is not in __all__, because `from killpoint import *` must work without matplotlib.
 _MODULES = {"faults": "sim.faults", "nemeses": "nemeses", "servers": "servers", "strategies": "strategies", "plots": "plots"}
-_MODULES["loading"] = "run.loading"  # the released path of `SearchResults`, which programs use without importing it
 
 # The finders of an earlier import outlive its entries in `sys.modules`, and two copies would ask each other for ever.
-_FINDERS = (_unrewritten.__name__, _unpatched.__name__, _finder.__name__)
+_FINDERS = (_unrewritten.__name__, _unpatched.__name__)
 sys.meta_path[:] = [finder for finder in sys.meta_path if type(finder).__module__ not in _FINDERS]
-_unrewritten.install()  # first, so that the other finders come before it
+_unrewritten.install()  # first, so that the other finder comes before it
 _unpatched.install()
-_finder.install()
 
 # A checkout without symbolic links has a text file in place of each linked folder, so the folders are looked up one level higher.
 if os.path.isfile(os.path.join(__path__[0], "sim")):  # noqa: PTH113, PTH118  # importing pathlib would take longer than this module

@@ -5,8 +5,7 @@ each module again: in every new environment, and in every session that cannot wr
 a simple bug.  `PYTEST_DONT_REWRITE` does not avoid the parsing, and pytest has no public way to unmark a package.  So a finder ahead of
 pytest's import hook gives these modules the ordinary loader.
 
-The top-level modules stay with pytest.  Otherwise a second session in the process would warn that it cannot rewrite them.  A module that
-is named in `pytest_plugins` needs `PYTEST_DONT_REWRITE` in its docstring to avoid the same warning.
+The top-level modules stay with pytest.  Otherwise a second session in the process would warn that it cannot rewrite them.
 """
 
 from __future__ import annotations

@@ -49,7 +49,6 @@ __all__ = [
     "describe_event",
     "duplicates",
     "empty_graph",
-    "event_words",
     "events_of",
     "graph_of",
     "history_graph",
@@ -57,7 +56,6 @@ __all__ = [
     "operations_of",
     "reads_from",
     "register_cycles",
-    "subgraph_of",
     "write_graphml",
 ]
 
@@ -409,7 +407,3 @@ def causal_words(past: HistoryGraph) -> list[str]:
     if events:
         return [f"{event.time:12.6f} s  {event.host or '-':6} {describe_event(event)}" for event in events]
     return [f"{operation.invoked_at:12.6f} s  {operation.describe()}" for operation in operations_of(past)]
-
-
-event_words, subgraph_of = describe_event, copy_subgraph
-"""The released names of two functions."""

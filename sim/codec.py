@@ -71,7 +71,6 @@ from .schedule import (
     mark_rule_action,
 )
 from .stored_values import FAULT_FIELDS, ValueWriter, read_plain, read_tagged
-from .stored_values import MAX_DEPTH as MAX_DEPTH  # noqa: PLC0414  # a released name
 
 if TYPE_CHECKING:
     from .scenario import OperationSpec, Scenario

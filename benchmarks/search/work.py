@@ -82,7 +82,7 @@ def measure_search(job: Search, scenario: type[Scenario], mutant: str | None) ->
 
 def digest_source() -> str:
     """Return a digest of Python's version, the imported Killpoint and the systems under test."""
-    checkout = Path(killpoint.__file__).parents[1]
+    checkout = Path(killpoint.__path__[0]).parent
     folders = [checkout / name for name in ("killpoint", "model", "properties", "sim")]
     digest = hashlib.sha256(sys.version.encode())
     for folder in [*folders, ROOT / "benchmarks"]:

@@ -22,7 +22,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from random import Random
 
-from ...properties._support.renamed import keep_old_names
 from .config import Config
 from .effects import Effects, Saved
 from .leading import LeaderRole
@@ -44,16 +43,6 @@ from .snapshot import Snapshot
 __all__ = ["Raft"]
 
 
-@keep_old_names(
-    take="take_effects",
-    counts_vote="is_current_vote",
-    heeds_stranger="accepts_from_non_member",
-    leave_office="reset_leader_state",
-    cut_at="compaction_index",
-    install="install_snapshot",
-    welcome="start_joining",
-    dismiss="stop_joining",
-)
 class Raft(LeaderRole):
     """The Raft state machine of one member.
 

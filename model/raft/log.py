@@ -15,7 +15,6 @@ from hashlib import blake2b
 
 import msgspec
 
-from ...properties._support.renamed import keep_old_names
 from .messages import Entry
 
 __all__ = ["Log"]
@@ -23,7 +22,6 @@ __all__ = ["Log"]
 _encode = msgspec.msgpack.Encoder().encode
 
 
-@keep_old_names(chain="chain_hash", summary="terms_and_hashes", last_not_after="last_index_up_to_term")
 class Log:
     """The entries at indices `base` + 1 to `last`.  Index 0 has term 0 and precedes the first entry of every log.
 

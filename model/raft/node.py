@@ -35,7 +35,6 @@ from __future__ import annotations
 
 import trio
 
-from ...properties._support.renamed import keep_old_names
 from ...properties.history import Value
 from ...sim.host import Message
 from .core import Raft
@@ -58,13 +57,6 @@ __all__ = [
 ]
 
 
-@keep_old_names(
-    perform="perform_effects",
-    tell_phase="report_phase",
-    tell_snapshot="report_snapshot",
-    tell_state="report_state",
-    tell_vote="report_vote",
-)
 class RaftNode(EffectRunner):
     """One Raft member running on one host.
 

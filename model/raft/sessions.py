@@ -13,7 +13,6 @@ from collections.abc import Iterable
 
 import msgspec
 
-from ...properties._support.renamed import keep_old_names
 from ...properties.history import Value
 
 __all__ = ["Request", "SessionTable"]
@@ -27,7 +26,6 @@ class Request(msgspec.Struct, frozen=True, array_like=True):
     command: Value
 
 
-@keep_old_names(remember="record_result")
 class SessionTable:
     """The results of applied requests, by (client, number)."""
 

@@ -10,8 +10,6 @@ from dataclasses import dataclass, field, fields
 from typing import Any, NamedTuple, TypeVar
 
 from .descriptors import DecodeError, find_class
-from .values import DEPTH as DEPTH  # noqa: PLC0414  # released here
-from .values import MOST as MOST  # noqa: PLC0414
 from .values import ORDERED_POOL, Json, MalformedError, check_text, read_object, round_trip_value, write_object
 
 __all__ = [

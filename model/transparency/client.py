@@ -6,7 +6,6 @@ from collections.abc import Sequence
 
 import trio
 
-from ...properties._support.renamed import keep_old_names
 from ...properties.history import Value
 from ...sim.host import Host
 
@@ -19,7 +18,6 @@ FIRST_PAUSE, LONGEST_PAUSE = 0.1, 2.0
 """The first and the longest pause between polls for receipts, in seconds.  Each pause doubles."""
 
 
-@keep_old_names(receipts="fetch_receipts")
 class LogClient:
     """A client for the host named by `log`.  `timeout` is the limit for one reply, in seconds."""
 

@@ -27,7 +27,6 @@ from collections.abc import Sequence
 
 import trio
 
-from ...properties._support.renamed import keep_old_names
 from ...properties.history import Value
 from ...sim.host import Host, Message, Program
 from ..wal import WalCorruptionError, WalFile
@@ -49,7 +48,6 @@ KILLPOINTS = ("log-before-sync", "log-after-leaves", "log-after-checkpoint")
 """The server's kill points: before a sync, after new leaves are durable, and after a checkpoint is durable but not yet published."""
 
 
-@keep_old_names(sign="sign_checkpoint", announce="report_checkpoint", answer="answer_query")
 class TransparencyLog:
     """A transparency log server.  `secret` is its 32-byte Ed25519 key, and `origin` is the name under which it signs."""
 

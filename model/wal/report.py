@@ -6,7 +6,6 @@ from typing import Self
 
 import msgspec
 
-from ...properties._support.renamed import keep_old_names
 from .framing import Scan, WalCorruptionError
 
 __all__ = ["Damage", "DamageError", "Report"]
@@ -34,7 +33,6 @@ class Damage(msgspec.Struct, frozen=True):
         return f"{self.file}, offset {self.offset}: {self.reason}; {lost}"
 
 
-@keep_old_names(of_file="from_file_scan")
 class DamageError(WalCorruptionError):
     """The log is damaged and was not opened.  `damaged` lists each damaged part."""
 

@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import msgspec
 
-from .._support.renamed import keep_old_names
 from .levels import ANOMALIES
 
 if TYPE_CHECKING:
@@ -84,7 +83,6 @@ class Step(msgspec.Struct, frozen=True):
         return f"{self.kind} {self.key}".rstrip()
 
 
-@keep_old_names(told="mentioned_transactions")
 class Anomaly(msgspec.Struct, frozen=True):
     """One occurrence of a phenomenon that some isolation level forbids.
 

@@ -15,7 +15,6 @@ from typing import TYPE_CHECKING, ClassVar, Self
 
 import msgspec
 
-from ...properties._support.renamed import keep_old_names
 from ..base.limits import Hosts, Limits
 from ..budget import TOO_MANY_FAULTY, affords, affords_damage, strike_hosts
 from ..disk import SECTOR, DiskImage
@@ -62,7 +61,6 @@ class _Disk(Fault, frozen=True):
         return strike_hosts(world, machines, begin)
 
 
-@keep_old_names(scar="damage_file")
 class Scar(Fault, frozen=True):
     """The base class of faults that damage a file permanently.
 

@@ -9,7 +9,6 @@ from functools import cached_property
 from math import inf
 from typing import TYPE_CHECKING, ClassVar
 
-from ...properties._support.renamed import keep_old_names
 from ..engines.watchdog import watchdog
 from ..machine import SimHost
 from .engine import LockstepEngine
@@ -23,7 +22,6 @@ if TYPE_CHECKING:
 __all__ = ["ProcessProgram", "describe_status", "find_process_hosts", "prepare_process_hosts"]
 
 
-@keep_old_names(has_steps="has_scheduling_points")
 class ProcessProgram(ABC):
     """A host program that runs as a process host.  It holds no state of a run, so any number of hosts and runs can share it."""
 

@@ -10,8 +10,7 @@ from benchmarks import ROOT
 from benchmarks.support.command import Parser
 
 FOLDER = ROOT / "benchmarks"
-SYSTEMS = ("findings", "process_bugs", "production", "protocols", "services")
-COMMANDS = sorted(f"{path.parent.name}.{path.stem}" for path in FOLDER.glob("*/[!_]*.py") if path.parent.name not in (*SYSTEMS, "support"))
+COMMANDS = sorted(f"{path.parent.name}.{path.stem}" for path in FOLDER.glob("*/[!_]*.py") if path.parent.name not in ("systems", "support"))
 PAGES = [*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), FOLDER / "README.md"]
 TEXT = "\n".join(page.read_text(encoding="utf-8") for page in PAGES)
 DOCUMENTED = sorted(set(re.findall(r"(?:-m |`)benchmarks\.([^`\n]+)", TEXT)))

@@ -261,7 +261,7 @@ def test_pytest_prompts_in_the_host_while_it_captures_output(monkeypatch: pytest
     monkeypatch.delenv("PYTHONBREAKPOINT", raising=False)
     monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
     typed = "print(6 * 7); continue; p message.body * 2; tasks c1; continue; p path * 2; continue"
-    output = on_a_terminal(typed, "pytest", "-p", "killpoint.pytest_plugin", "--pdb", "--color=no", "test_kept.py")
+    output = on_a_terminal(typed, "pytest", "-p", "killpoint", "--pdb", "--color=no", "test_kept.py")
     assert "42\r\n" in output
     assert "Stopped in n1 at 0.601000 s" in output
     assert "'readread'" in output

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections import Counter
-from random import Random
 from typing import ClassVar
 
 import pytest
@@ -12,7 +11,7 @@ from explore_schedules import draw_many
 from replicated_register import ReplicatedRegister
 
 from killpoint import faults
-from killpoint.explore.generate import MAX_ACTIONS, Draft, find_turn, generate
+from killpoint.explore.generate import MAX_ACTIONS, find_turn, generate
 from killpoint.explore.inspection.arguments import argument_pool
 from killpoint.model.civictrust.scenario import CivicTrust
 from killpoint.sim.scenario import Scenario, ScenarioError
@@ -103,8 +102,6 @@ def test_a_scenario_without_operations_gets_no_calls() -> None:
 
         hosts: ClassVar = OneServer.hosts
         run_for = 2.0
-
-    assert Draft(Nothing, Random(0), seed=0).next(Random(0)) is None
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,7 @@ import pytest
 from explore_scenarios import OneServer
 
 from killpoint import faults, operation, unique
-from killpoint.explore.generate import Traits, find_turn, generate
+from killpoint.explore.generate import find_turn, generate
 from killpoint.explore.nemeses.bursts import add_burst_noise, group_calls
 from killpoint.explore.nemeses.double_crash import pair_crashes
 from killpoint.sim.fault import AT_ONCE
@@ -69,9 +69,6 @@ class Trusting(OneServer):
         await client.request("n1", ("write", value), timeout=1.0)
 
 
-ROUNDS = [number for number in range(500) if Traits.of(1, number).relapses]
-
-
 @pytest.mark.nightly
 def test_double_crashes_often_expose_a_recovery_that_does_not_sync() -> None:
     rounds = [number for number in range(500) if find_turn(Trusting, 1, number).name == "double-crash"]
@@ -81,10 +78,11 @@ def test_double_crashes_often_expose_a_recovery_that_does_not_sync() -> None:
 
 @pytest.mark.nightly
 def test_double_crashes_need_both_kills_and_power_losses() -> None:
+    rounds = [number for number in range(500) if find_turn(Trusting, 1, number).name == "double-crash"]
     outside = faults.FaultMix([("power-loss", lambda random, cast: PowerLoss(target="log"))])
     for mix in (faults.kills(), faults.kills() | outside):
         scenario = type("Spared", (Trusting,), {"faults": mix, "outsiders": {"log": trusting}})
-        drawn = [action.fault for number in ROUNDS for action in generate(scenario, 1, number).actions if isinstance(action, Inject)]
+        drawn = [action.fault for number in rounds for action in generate(scenario, 1, number).actions if isinstance(action, Inject)]
         assert {fault.target for fault in drawn if isinstance(fault, PowerLoss)} <= {"log"}
 
 

@@ -8,8 +8,10 @@ from functools import cache
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-LINKED = ("explore", "model", "properties", "real", "report", "sim")
+LINKED = ("model", "properties", "sim")
 """The top-level folders that are imported as `killpoint.<folder>`."""
+LAYERS = (*LINKED, "explore", "real", "report")
+"""The packages below the API.  Their modules are named without `killpoint/`, and `modules("killpoint")` has only the others."""
 
 _NOT_OURS = {"build", "dist", "__pycache__"}
 _HIDDEN_BUT_OURS = {".ci", ".github", ".gitignore"}
@@ -40,10 +42,24 @@ def named(path: Path) -> str:
     return path.relative_to(ROOT).as_posix()
 
 
+def locate(name: str) -> Path:
+    """Return the file or folder that `modules` calls `name`."""
+    top = name.partition("/")[0]
+    if top in LAYERS and top not in LINKED:
+        return ROOT / "killpoint" / name
+    return ROOT / name
+
+
 def modules(*folders: str) -> dict[str, ast.Module]:
     """Return the syntax trees of the Python files in these folders, by name.  Links are not followed."""
-    paths = sorted(path for folder in folders for path in _walk(ROOT / folder) if path.suffix == ".py")
-    return {named(path): syntax_tree(path) for path in paths}
+    paths = {}
+    for folder in folders:
+        for path in _walk(locate(folder)):
+            inside = path.relative_to(locate(folder))
+            is_in_layer = folder == "killpoint" and inside.parts[0] in LAYERS
+            if path.suffix == ".py" and not is_in_layer:
+                paths[f"{folder}/{inside.as_posix()}"] = path
+    return {name: syntax_tree(paths[name]) for name in sorted(paths)}
 
 
 @cache
@@ -67,7 +83,7 @@ def imports(name: str, tree: ast.Module) -> list[str]:
     Killpoint's modules are named from the top folders, such as `sim.host`.
     """
     package = Path(name).parent.parts
-    # Modules in killpoint/ are siblings of the linked folders, so drop that prefix from their imports.
+    # Modules in killpoint/ are siblings of the layers, so drop that prefix from their imports.
     package = package[1:] if package[:1] == ("killpoint",) else package
     found = []
     for node in walk_statements(tree):

@@ -1,7 +1,7 @@
 """Each module that writes a file either uses `write_unmasked`, or has its own place in the check for secrets."""
 
 import pytest
-from project_files import LINKED, imports, modules
+from project_files import LAYERS, imports, modules
 
 CHECKED = {
     "explore/campaign/failed_call.py": "refuses secrets",
@@ -26,6 +26,6 @@ CHECKED = {
 
 @pytest.mark.smoke
 def test_no_module_writes_a_file_without_a_check_for_secrets():
-    folders = [folder for folder in (*LINKED, "killpoint") if folder != "model"]  # the bundled systems store their own keys
+    folders = [folder for folder in (*LAYERS, "killpoint") if folder != "model"]  # the bundled systems store their own keys
     writers = {name for name, tree in modules(*folders).items() if any("atomic_write" in target for target in imports(name, tree))}
     assert writers == CHECKED.keys()

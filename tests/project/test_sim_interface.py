@@ -68,8 +68,7 @@ def find_internals(path: str, used: dict[str, set[str]]) -> list[str]:
 @pytest.fixture(scope="module")
 def used_by_file():
     files = modules("explore", "killpoint", "model", "real", "report")
-    # The retired modules keep the internal names of a release working.
-    return {path: find_used_names(path, tree) for path, tree in files.items() if not path.startswith("killpoint/_compat/")}
+    return {path: find_used_names(path, tree) for path, tree in files.items()}
 
 
 @pytest.mark.medium

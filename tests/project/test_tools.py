@@ -11,7 +11,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from project_files import LINKED, ROOT, modules
+from project_files import LAYERS, LINKED, ROOT, locate, modules, named
 
 USE = "from killpoint.sim.noise import keyed_bytes\nfrom killpoint.model.wal.framing import encode\n"
 USE += "print(len(keyed_bytes(1, 'name')), len(encode(b'record', 0, 0)))\n"
@@ -48,7 +48,7 @@ def test_coverage_reports_each_module_once_under_its_source_path(script: Path, t
     assert run.returncode == 0, run.stderr
     told = python("-m", "coverage", "json", data, "-o", "-", "--quiet")
     files = json.loads(told.stdout)["files"]
-    assert set(files) == set(modules(*LINKED, "killpoint"))
+    assert set(files) == {named(locate(name)) for name in modules(*LAYERS, "killpoint")}
     assert files["sim/noise.py"]["summary"]["percent_covered"] > 15
     assert files["model/wal/framing.py"]["summary"]["percent_covered"] > 15
 

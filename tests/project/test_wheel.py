@@ -11,7 +11,7 @@ from email import message_from_string
 from pathlib import Path
 
 import pytest
-from project_files import LINKED, ROOT, modules
+from project_files import LAYERS, LINKED, ROOT, modules
 
 import killpoint
 
@@ -34,18 +34,19 @@ def test_the_wheel_holds_every_module_under_one_name(distribution: Path) -> None
     with wheel(distribution) as archive:
         names = {name for name in archive.namelist() if ".dist-info/" not in name}
         names.remove("_killpoint_pytest.py")
-        assert {name for name in names if name.endswith(".py")} == {packaged(name) for name in modules(*LINKED, "killpoint")}
+        assert {name for name in names if name.endswith(".py")} == {packaged(name) for name in modules(*LAYERS, "killpoint")}
         assert {name.partition("/")[0] for name in names} == {"killpoint"}
         assert all(archive.read(name) == (ROOT / name).read_bytes() for name in names)
 
 
 @pytest.mark.slow
 def test_the_wheel_holds_the_data_files(distribution: Path) -> None:
-    files = [path for folder in ("assets", "templates") for path in (ROOT / "report" / folder).iterdir()]
+    files = [path for folder in ("assets", "templates") for path in (ROOT / "killpoint/report" / folder).iterdir()]
     assets = {packaged(path.relative_to(ROOT).as_posix()) for path in files}
     with wheel(distribution) as archive:
         c_files = {packaged(path.relative_to(ROOT).as_posix()) for path in (ROOT / "sim").rglob("*.[ch]")}
-    assert {"killpoint/py.typed", "killpoint/model/statehouse/statehouse.proto", *c_files, *assets} == {
+    statehouse = {f"killpoint/model/statehouse/{name}" for name in ("statehouse.proto", "statehoused.service")}
+    assert {"killpoint/py.typed", *statehouse, *c_files, *assets} == {
         name for name in archive.namelist() if not name.endswith(".py") and ".dist-info/" not in name
     }
 
@@ -68,7 +69,7 @@ def test_the_source_distribution_holds_files_and_no_links(distribution: Path) ->
     with tarfile.open(path) as archive:
         members = {member.name.partition("/")[2]: member for member in archive.getmembers()}
     assert all(member.isfile() for member in members.values())
-    assert {packaged(name) for name in modules(*LINKED, "killpoint")} <= set(members)
+    assert {packaged(name) for name in modules(*LAYERS, "killpoint")} <= set(members)
     assert {"README.md", "LICENSE", "pyproject.toml", "_killpoint_pytest.py"} <= set(members)
 
 
@@ -83,12 +84,29 @@ def test_the_installed_package_is_the_wheel_and_its_commands_work(installed: Pat
     assert told(installed, "-c", "from importlib.util import find_spec; print(find_spec('sim'))").strip() == "None"
 
 
+def copy_sources(folder: Path) -> None:
+    """Copy the files that a build needs."""
+    for name in (*LINKED, "killpoint"):
+        shutil.copytree(ROOT / name, folder / name, symlinks=True, ignore=shutil.ignore_patterns("__pycache__"))
+    for name in ("pyproject.toml", "hatch_build.py", "_killpoint_pytest.py", "README.md", "LICENSE"):
+        shutil.copy(ROOT / name, folder)
+
+
+@pytest.mark.smoke
+@pytest.mark.slow
+def test_an_editable_installation_makes_only_the_package_and_the_plugin_importable(tmp_path: Path) -> None:
+    copy_sources(tmp_path)
+    build = [sys.executable, "-c", "from hatchling.build import build_editable; build_editable('dist')"]
+    subprocess.run(build, cwd=tmp_path, capture_output=True, check=True)
+    with wheel(tmp_path / "dist") as archive:
+        (path_file,) = (name for name in archive.namelist() if name.endswith(".pth"))
+        folder = Path(archive.read(path_file).decode().strip())
+    assert sorted(path.resolve() for path in folder.iterdir()) == [tmp_path / "_killpoint_pytest.py", tmp_path / "killpoint"]
+
+
 @pytest.mark.slow
 def test_a_checkout_without_symbolic_links_imports_and_builds_the_same_wheel(distribution: Path, tmp_path: Path) -> None:
-    for name in (*LINKED, "killpoint"):
-        shutil.copytree(ROOT / name, tmp_path / name, symlinks=True, ignore=shutil.ignore_patterns("__pycache__"))
-    for name in ("pyproject.toml", "hatch_build.py", "_killpoint_pytest.py", "README.md", "LICENSE"):
-        shutil.copy(ROOT / name, tmp_path)
+    copy_sources(tmp_path)
     for name in LINKED:
         (tmp_path / "killpoint" / name).unlink()
         (tmp_path / "killpoint" / name).write_text(f"../{name}")

@@ -121,9 +121,9 @@ def test_an_original_that_conftest_has_dropped_is_still_found(pytester):
 
 
 @pytest.mark.medium
-def test_an_old_name_beside_the_entry_point_registers_the_plugin_once(pytester):
+def test_an_option_beside_the_entry_point_registers_the_plugin_once(pytester):
     pytester.makepyfile("def test_it(): pass")
-    result = pytester.runpytest_subprocess("-Werror", "-p", "killpoint.pytest_plugin", "-o", "required_plugins=killpoint")
+    result = pytester.runpytest_subprocess("-Werror", "-p", "killpoint", "-o", "required_plugins=killpoint")
     result.assert_outcomes(passed=1)
     assert result.stdout.str().count("--killpoint-seed=") == 1
 

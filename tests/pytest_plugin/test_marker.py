@@ -46,7 +46,7 @@ def test_deposit(account, locked):
 def run_tests(pytester, monkeypatch):
     """Return a function that writes a test module and runs pytest on it in a new process."""
     monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")  # the other plugins take most of a second to load
-    pytester.makeini("[pytest]\naddopts = -p killpoint.pytest_entry --strict-markers\nfilterwarnings = error\n")
+    pytester.makeini("[pytest]\naddopts = -p killpoint --strict-markers\nfilterwarnings = error\n")
 
     def run_tests(source, *options):
         pytester.makepyfile(test_it=PRELUDE + textwrap.dedent(source))

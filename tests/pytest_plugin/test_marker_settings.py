@@ -60,7 +60,7 @@ def test_tolerated_thread(): lose_thread()
 def test_a_setting_is_honoured_or_refused_with_its_place(pytester, monkeypatch):
     monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
     pytester.makepyfile(test_it=SOURCE)
-    result = pytester.runpytest_subprocess("-p", "killpoint.pytest_entry", "--killpoint-seed=1", "-rp")
+    result = pytester.runpytest_subprocess("-p", "killpoint", "--killpoint-seed=1", "-rp")
     result.assert_outcomes(passed=3, failed=7)
     result.stdout.fnmatch_lines(
         [
@@ -114,4 +114,4 @@ def test_every_setting_of_the_marker_reaches_the_run(pytester, monkeypatch):
     monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
     monkeypatch.setenv("PYTHONHASHSEED", str(VALUES["hash_seed"]))
     pytester.makepyfile(test_it=EVERY_SETTING)
-    pytester.runpytest_subprocess("-p", "killpoint.pytest_entry", "--killpoint-seed=1").assert_outcomes(passed=1)
+    pytester.runpytest_subprocess("-p", "killpoint", "--killpoint-seed=1").assert_outcomes(passed=1)

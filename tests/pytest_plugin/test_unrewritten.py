@@ -26,9 +26,6 @@ def test_the_projects_own():
     pytest.register_assert_rewrite("killpoint_helpers")
     assert is_rewritten("killpoint_helpers")
     assert is_rewritten(__name__)
-
-def test_released_names():
-    from killpoint.run import HALF_A_MICROSECOND
 """
 
 
@@ -37,7 +34,7 @@ def test_killpoint_and_hypothesis_are_not_rewritten_but_the_project_is(pytester:
     pytester.makepyfile(test_user=USER, killpoint_helpers="assert True")
     # The mark is the one that a wheel gets.  Whether an editable install gets it depends on the version of pytest.
     pytester.makeconftest("import pytest; pytest.register_assert_rewrite('killpoint.sim')")
-    pytester.runpytest_subprocess("-Werror").assert_outcomes(passed=3)
+    pytester.runpytest_subprocess("-Werror").assert_outcomes(passed=2)
 
 
 @pytest.mark.medium
@@ -62,8 +59,6 @@ def test_a_second_session_in_the_process_does_not_warn_about_imported_modules(py
     [
         (("-p", "no:killpoint"), False),
         (("--assert=plain",), True),
-        (("-p", "killpoint.pytest_entry"), True),
-        (("-p", "killpoint.pytest_plugin"), True),
         (("-p", "killpoint"), True),
     ],
 )
@@ -72,7 +67,7 @@ def test_options_decide_whether_the_plugin_is_loaded(
 ) -> None:
     if options[0] == "-p" and is_loaded:
         monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
-    pytester.makepyfile("def test_released_names():\n    from killpoint.sim.machine import GROWING")
+    pytester.makepyfile("def test_import():\n    from killpoint.sim.machine import Machine")
     result = pytester.runpytest_subprocess("-Werror", *options)
     result.assert_outcomes(passed=1)
     assert ("killpoint: --killpoint-seed=" in result.stdout.str()) == is_loaded

@@ -11,7 +11,7 @@ pytestmark = pytest.mark.slow
 @pytest.fixture
 def run_all(pytester, monkeypatch):
     monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
-    pytester.makeini("[pytest]\naddopts = -p killpoint.pytest_entry -rs --killpoint-all --killpoint-seed=1 --killpoint-examples=20\n")
+    pytester.makeini("[pytest]\naddopts = -p killpoint -rs --killpoint-all --killpoint-seed=1 --killpoint-examples=20\n")
 
     def run_all(source, *options):
         pytester.makepyfile(test_it="import os, random, subprocess, sys, threading, pytest\n" + textwrap.dedent(source))

@@ -7,7 +7,6 @@ import io
 import networkx as nx
 import pytest
 from browser import asked, needs_browser
-from killpoint.report.past import fault_events, past_lines
 
 from killpoint import Call, Client, Host, Inject, Run, Scenario, Schedule, faults, operation
 from killpoint.explore.explain.failure import explain_failure
@@ -172,13 +171,6 @@ def test_the_plot_has_a_box_for_each_row(failed):
     explained = failed.explain()
     drawn = pytest.importorskip("killpoint.plots").graph(explained)
     assert {text.get_text().partition("\n")[0] for text in drawn.texts} >= {f"row {number}" for number in explained.story_graph}
-
-
-def test_the_released_listing_of_a_causal_past_prefers_the_evidence_and_the_faults(failed):
-    past = range(failed.history.operations[-1].completed + 1)
-    left, *lines = past_lines(failed.record, past, [past[-1]], 1 + len(fault_events(failed.record, past)))
-    assert "left out" in left
-    assert [line.split()[3] for line in lines] == ["strike", "cut", "complete"]
 
 
 async def forgets_to_sync(host: Host) -> None:

@@ -213,7 +213,11 @@ def test_strictness_can_be_configured_and_the_marker_can_waive(pytester):
 
 
 def test_every_code_can_be_waived_and_is_documented():
-    source = "".join(path.read_text() for part in ("sim", "report", "explore", "killpoint/testing") for path in (ROOT / part).rglob("*.py"))
+    source = "".join(
+        path.read_text()
+        for part in ("sim", "killpoint/report", "killpoint/explore", "killpoint/testing")
+        for path in (ROOT / part).rglob("*.py")
+    )
     assert set(re.findall(r'Doubt\(\s*(?:code=)?"([^"]+)"', source)) <= set(CODES)
     manual = (ROOT / "docs/reference/verdicts.md").read_text()
     assert [code for code in CODES if f"`{code}`" not in manual] == []

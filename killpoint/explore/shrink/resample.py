@@ -69,15 +69,11 @@ REORDERING_NOISE = Noise(latency=5.0, duplicate=0.1, reorder=0.3)
 
 
 class InjectedFault(msgspec.Struct, frozen=True):
-    """A fault that was injected, the host that it hit, and that host's most recent injection points, latest first.
-
-    `idle` is False for a power loss that found unsynced data.  Only `_compat/shrink_candidates.py` reads it.
-    """
+    """A fault that was injected, the host that it hit, and that host's most recent injection points, latest first."""
 
     action: Inject
     host: str
     points: tuple[InjectionPoint, ...]
-    idle: bool = True
 
 
 class Clues(msgspec.Struct, frozen=True):

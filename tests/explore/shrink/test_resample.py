@@ -3,13 +3,10 @@
 from __future__ import annotations
 
 from functools import cache
-from itertools import pairwise
 from typing import ClassVar
 
-import msgspec
 import pytest
 from effort import effort
-from killpoint.explore.sketch import far_apart, losses, probe
 from replicated_register import ReplicatedRegister
 
 from killpoint import Client, Host, Scenario, faults, operation, unique
@@ -20,7 +17,6 @@ from killpoint.explore.shrink import runner as trials
 from killpoint.explore.shrink.passes.search import PER_ACTION, TINY, _find_patience
 from killpoint.explore.shrink.resample import (
     TRAIN,
-    VOLLEY,
     Clues,
     InjectedFault,
     in_situation,
@@ -29,7 +25,6 @@ from killpoint.explore.shrink.resample import (
 )
 from killpoint.model.civictrust.scenario import CivicTrust
 from killpoint.properties import Linearizable, Register
-from killpoint.sim.fault import ANY
 from killpoint.sim.faults import CompromiseKey, FaultMix, Kill, PowerLoss
 from killpoint.sim.record import Record
 from killpoint.sim.scenario.schedule_validation import find_unknown_names
@@ -97,71 +92,8 @@ def test_a_resampled_schedule_is_small_valid_and_deterministic(count: int, has_n
     assert min(sizes) == 1
 
 
-class Locked(Scenario):
-    """Three hosts of one program, and one of another."""
-
-    hosts: ClassVar = dict.fromkeys(("n1", "n2", "n3"), counter) | {"lock": echo}
-
-    @operation(key=("x", "y"), value=unique)
-    async def put(self, client: Client, key: str, value: int) -> None:
-        await client.request("n1", value)
-
-    @operation(key=("x", "y"))
-    async def get(self, client: Client, key: str) -> int:
-        return await client.request("n1", "read")
-
-
-def test_spaced_faults_hit_each_program_equally_often() -> None:
-    kills = [Inject(0.1 * number, Kill(target=f"n{number % 3 + 1}")) for number in range(70)] + [Inject(8.0, Kill(target="lock"))]
-    injected = tuple(InjectedFault(kill, kill.fault.target, ()) for kill in kills)
-    named = Call(7.0, "c1", "put", {"key": "x", "value": 3}), Call(9.0, "c1", "get", {"key": "y"})
-    told = Clues(Schedule("Locked", seed=1, actions=(*kills, *named)), named, injected, named, 1)
-    struck = []
-    for number in range(100):
-        drawn = far_apart(told, Locked, number)
-        assert drawn == far_apart(told, Locked, number)
-        assert list(find_unknown_names(drawn, Locked)) == []
-        faults = [action for action in drawn.actions if isinstance(action, Inject)]
-        assert 3 <= len(faults) <= 7
-        assert all(later.at - sooner.at >= 0.099 for sooner, later in pairwise(faults))
-        calls = [action for action in drawn.actions if isinstance(action, Call)]
-        assert {call.arguments["key"] for call in calls} == {"y"}, "all calls share the decisive call's arguments"
-        assert all(sooner.client != later.client for sooner, later in pairwise(calls)), "a busy client cannot call"
-        struck += [fault.fault.target for fault in faults]
-    assert 0.4 < struck.count("lock") / len(struck) < 0.6
-
-
-@pytest.mark.medium
-def test_the_train_template_repeats_the_decisive_call_and_sometimes_a_fault() -> None:
-    decisive = Call(3.0, "c1", "audit")
-    lengths = set()
-    for number in range(30):
-        drawn = probe(clues(named=(list_calls()[0], decisive)), CivicTrust, number)
-        train = [action for action in drawn.actions if isinstance(action, Call) and action.operation == "audit"]
-        struck = [action for action in drawn.actions if isinstance(action, Inject)]
-        assert {call.client for call in train} == set(CivicTrust.client_names())
-        assert len({call.at for call in train}) == len(train)
-        assert len(struck) in ((1, 2) if len(train) == TRAIN else (VOLLEY,))
-        lengths.add(len(train))
-    assert lengths == {TRAIN, VOLLEY}
-
-
 def documents(schedule: Schedule) -> list[object]:
     return [a.arguments["document"] for a in schedule.actions if isinstance(a, Call) and a.operation == "issue"]
-
-
-@pytest.mark.medium
-def test_repeated_resampling_keeps_unique_arguments_unique() -> None:
-    """Otherwise the shrinker itself could cause a duplicate."""
-    issues = tuple(call for call in list_calls() if call.operation == "issue")
-    told = clues(named=issues[-3:])
-    for number in range(100):
-        drawn = probe(told, CivicTrust, number)
-        calls = tuple(action for action in drawn.actions if isinstance(action, Call) and action.operation == "issue")
-        again = probe(msgspec.structs.replace(told, schedule=drawn, named=calls[-3:]), CivicTrust, number + 1)
-        for schedule in (drawn, again, resample_schedule(clues(), CivicTrust, number)):
-            assert len(documents(schedule)) == len(set(documents(schedule)))
-        assert len(documents(again)) >= VOLLEY
 
 
 class Counting(Scenario):
@@ -255,18 +187,3 @@ def test_a_scenario_without_faults_can_be_resampled() -> None:
             drawn = resample_schedule(told, NoFaults, number)
             assert all(isinstance(action, Call) for action in drawn.actions)
             assert drawn.noise == Noise()
-
-
-def test_a_torn_write_is_drawn_without_the_surrounding_crashes() -> None:
-    calls = tuple(Call(0.3 * place, "c1", "write", {"value": place}) for place in range(1, 9))
-    idle = InjectedFault(Inject(2.0, PowerLoss(target="n1")), "n1", ())
-    torn = InjectedFault(Inject(1.25, PowerLoss(target=ANY, keep="subset:7")), "n1", (), idle=False)
-    schedule = Schedule("it", 1, (*calls[:4], torn.action, *calls[4:6], idle.action, *calls[6:]), noise=Noise(disk=3.0))
-    found = list(losses(Clues(schedule, (), (torn, idle), calls, 1)))
-    assert len(found) < 100
-    for drawn in found:
-        assert not drawn.noise
-        (loss,) = (action for action in drawn.actions if isinstance(action, Inject) and isinstance(action.fault, PowerLoss))
-        assert loss.boundary in [Boundary("n1", "disk:unsynced", ordinal) for ordinal in range(1, 5)]
-        assert [call.arguments["value"] for call in drawn.actions if isinstance(call, Call)] == [1, 2, 3, 4, 5, 6]
-    assert list(losses(Clues(schedule, (), (idle,), calls, 1))) == []

@@ -11,17 +11,13 @@ import trio
 from explore_scenarios import Forgetful, OneServer, Rough
 
 from killpoint import Client, Host, faults, operation
-from killpoint._compat.resample_tail import draw_tail
-from killpoint._compat.shrink_candidates import add_slow_component
 from killpoint.explore.calibration import InjectionPoint
-from killpoint.explore.generate import generate
 from killpoint.explore.shrink import Shrunk, shrink
 from killpoint.explore.shrink.denoise import disturb_calls, faults_for, shift_all_actions, shift_one_action, slow_parts
 from killpoint.explore.shrink.idle_actions import without_idle
 from killpoint.explore.shrink.ordering import load, size
 from killpoint.report.text import run_lines
 from killpoint.sim import codec
-from killpoint.sim.fault import ANY
 from killpoint.sim.faults import Delay, Kill, Loss, Pause, PowerLoss, SlowDisk
 from killpoint.sim.host import Message
 from killpoint.sim.record import Record
@@ -159,13 +155,11 @@ def test_replacement_faults_match_the_strength_of_the_noise() -> None:
     assert len(added) == len(told)
     assert {type(action.fault) for action in added} == {Delay, SlowDisk}
     assert {action.fault.seconds for action in added if isinstance(action.fault, Delay)} == {0.02, 0.06, 0.2}
-    for form in (*told, *shift_one_action(NOISY), shift_all_actions(NOISY, 3), add_slow_component(NOISY, NOISY, OneServer, 1)):
+    for form in (*told, *shift_one_action(NOISY), shift_all_actions(NOISY, 3)):
         assert not form.noise
         assert not form.overrides
         assert [call.operation for call in form.actions if isinstance(call, Call)] == ["write", "read"]
         assert list(find_unknown_names(form, OneServer)) == []
-    only_tasks = NOISY.replace(noise=Noise(tasks=0.5), overrides=())
-    assert add_slow_component(NOISY, only_tasks, OneServer, 1).actions == NOISY.actions
 
 
 def test_noise_becomes_message_loss_or_crashes_around_calls() -> None:
@@ -194,31 +188,6 @@ def test_a_dropped_message_becomes_a_fault_at_the_same_time() -> None:
 
 
 # -- endings ------------------------------------------------------------------------------------------
-
-
-def test_a_tail_resample_keeps_the_gaps_and_injection_times() -> None:
-    waits = Inject(0.2, Kill(target=ANY, duration=0.1), Boundary(ANY, "deliver", 2))
-    reads = tuple(Call(0.4 + 0.1 * number, "c2", "read") for number in range(4))
-    record = run(Schedule("it", 1, (WRITE, waits, *reads)), Forgetful)
-    (strike,) = record.strikes
-    assert strike.time > 0.4
-    struck = 0
-    for number in range(60):
-        drawn = draw_tail(record, number)
-        assert drawn == draw_tail(record, number)
-        assert len(drawn.actions) < len(record.schedule.actions)
-        assert list(find_unknown_names(drawn, Forgetful)) == []
-        kill = next((action for action in drawn.actions if isinstance(action, Inject) and action.boundary is None), None)
-        last = drawn.actions[-1]
-        struck += kill is not None and last.at - kill.at == pytest.approx(reads[-1].at - strike.time, abs=0.0002)
-    assert struck > 10
-
-
-def test_tail_resamples_are_valid_schedules() -> None:
-    for number in range(3):
-        record = run(generate(Rough, 5, number), Rough)
-        for which in range(30):
-            assert list(find_unknown_names(draw_tail(record, which), Rough)) == []
 
 
 # -- the order ----------------------------------------------------------------------------------------

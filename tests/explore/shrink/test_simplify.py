@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import pytest
-from killpoint.explore.simpler import lulls
 
 from killpoint.explore.generate import generate
 from killpoint.explore.shrink.simplify import (
@@ -17,7 +16,6 @@ from killpoint.model.civictrust.scenario import CivicTrust
 from killpoint.sim.fault import ANY
 from killpoint.sim.faults import Kill, Partition, Pause, PowerLoss, SlowDisk
 from killpoint.sim.record import Strike
-from killpoint.sim.recording.trace import TraceEvent
 from killpoint.sim.scenario.schedule_validation import find_unknown_names
 from killpoint.sim.schedule import Boundary, Call, DiskNoise, Inject, MessageNoise, Noise, Schedule, TaskNoise
 
@@ -56,12 +54,6 @@ def test_variants_keep_the_actions_and_draw_other_seeds() -> None:
     assert {len(each.actions) for each in variants} == {len(schedule.actions)}
     assert len({tuple(each.settings.items()) for each in variants}) > 3
     assert all(list(find_unknown_names(each, CivicTrust)) == [] for each in variants)
-
-
-def test_lulls_lie_between_two_events_of_a_host() -> None:
-    happened = [("n1", 0.1), ("n1", 0.3), ("n2", 0.35), ("n1", 0.3001), ("n1", 0.5), ("n1", 0.9)]
-    trace = [TraceEvent(index, time, "deliver", host, None, {}) for index, (host, time) in enumerate(happened)]
-    assert [*lulls(trace, "n1", 0.2)] == [0.4001, 0.7]
 
 
 def test_unique_arguments_are_counted_from_one() -> None:

@@ -1,8 +1,6 @@
 """A schedule can lose an action if another action changes or a fault is repeated."""
 
-import msgspec
 import pytest
-from killpoint.explore.exchange import reorderings
 
 from killpoint import Call, Inject, Scenario, Schedule, operation
 from killpoint.explore.shrink.swap import exchanges, recurrences
@@ -57,12 +55,3 @@ def test_a_repeated_fault_replaces_many_calls():
     twice = list(recurrences(once))
     assert {len(schedule.actions) for schedule in twice} == {len(once.actions) + 1}
     assert any(run(schedule, ShardexScenario).failure is not None for schedule in twice)
-
-
-def test_a_call_moves_after_a_fault_if_that_saves_an_action():
-    actions = (Call(0.1, "c1", "a"), Call(0.2, "c1", "b"), Inject(0.2, Kill(target="index")), Call(0.2, "c2", "a"))
-    wait = Inject(0.2, Kill(target="other"))
-    found = [schedule.actions for schedule in reorderings(SCHEDULE.replace(actions=(*actions[:2], wait, actions[3], actions[2])))]
-    assert len(found) == len(set(map(repr, found)))
-    assert {len(each) for each in found} == {4}
-    assert tuple(msgspec.structs.replace(one, at=round(0.1 * place, 1)) for place, one in enumerate(actions, 1)) in found

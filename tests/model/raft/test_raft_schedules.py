@@ -18,15 +18,6 @@ def run(seed, steps=300, **kwargs):
     return network
 
 
-def test_an_override_under_a_released_name_takes_effect():
-    class Deaf(Raft):
-        def counts_vote(self, reply):
-            return super().counts_vote(reply) and False
-
-    assert run(1, 2000).commit > 0
-    assert run(1, 2000, core=Deaf).commit == 0
-
-
 @pytest.mark.medium
 def test_a_host_that_lost_acknowledged_entries_is_notified():
     for seed in range(40):

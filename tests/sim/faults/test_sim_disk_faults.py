@@ -6,7 +6,6 @@ from contextlib import suppress
 from pathlib import Path
 from random import Random
 from typing import ClassVar
-from unittest.mock import Mock
 
 import pytest
 import trio
@@ -423,13 +422,3 @@ def test_each_disk_fault_breaks_a_system_that_ignores_it(kind):
     assert kind in struck
     assert len(small.schedule.actions) <= 5
     assert run(small.schedule, scenario).digest == small.record.digest
-
-
-def test_an_override_under_the_released_name_scar_still_does_the_damage() -> None:
-    class _Loud(faults.BitRot, frozen=True):
-        def scar(self, disk, files):
-            return super().scar(disk, files).upper()
-
-    disk = Mock()
-    assert _Loud(target="n1", place=9).damage_file(disk, {"log": 2}) == "BIT 1 OF BYTE 1 OF LOG"
-    disk.flip_bit.assert_called_once_with("log", 9)

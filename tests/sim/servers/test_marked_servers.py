@@ -36,7 +36,7 @@ def run_tests(pytester, monkeypatch):
     """Return a function that writes a test module and runs pytest on it in a new process."""
     monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
     monkeypatch.setenv("XDG_CACHE_HOME", str(CACHE))
-    pytester.makeini("[pytest]\naddopts = -p killpoint.pytest_entry --strict-markers\nfilterwarnings = error\n")
+    pytester.makeini("[pytest]\naddopts = -p killpoint --strict-markers\nfilterwarnings = error\n")
 
     def run_tests(source, *options):
         pytester.makepyfile(test_it=IMPORTS + source)

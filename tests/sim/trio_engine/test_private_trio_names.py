@@ -238,7 +238,7 @@ def test_the_canary_covers_every_private_name_that_the_driver_uses():
 
 @pytest.mark.medium
 def test_no_other_module_reaches_into_trio():
-    folders = ("sim", "properties", "model", "explore", "report", "killpoint")
+    folders = ("sim", "properties", "model", "killpoint")
     sources = {path.resolve() for folder in folders for path in (PROJECT / folder).rglob("*.py")}
     assert len(sources) > 20
     reaches = re.compile(r"\btrio\._core|\b(from|import) trio\._")
