@@ -1,7 +1,7 @@
 """Guess what the data of a TCP segment or UDP datagram says, without knowing the program's protocol.
 
-The forms are tried in this order: HTTP/1, the Redis protocol, JSON, MessagePack, pickle and plain text.  A length prefix is skipped.  Other
-data is shown in hexadecimal.  A pickle is only scanned for its strings and numbers, and never loaded.
+The forms are tried in this order: HTTP/1, the Redis protocol, JSON, MessagePack, pickle and plain text.  Length prefixes are skipped.
+Other data is shown in hexadecimal.  A pickle is only scanned for its strings and numbers, and never loaded.
 """
 
 from __future__ import annotations
@@ -12,7 +12,8 @@ import re
 from collections.abc import Iterator
 from contextlib import suppress
 from functools import lru_cache
-from typing import Any, NamedTuple
+from itertools import product
+from typing import Any, Literal, NamedTuple
 
 import msgspec
 
@@ -20,7 +21,7 @@ from ..properties._secrets.masking import mask_bytes
 from ..properties.history import Value
 from ..properties.rendering import render
 
-__all__ = ["Payload", "read_payload"]
+__all__ = ["Payload", "read_payload", "strip_interim"]
 
 _TYPE_KEYS = ("type", "kind", "op", "cmd", "command", "method", "action", "rpc", "msg_type", "t", "msg")
 """The keys that usually hold a message's type, the most likely first."""
@@ -31,11 +32,13 @@ _FIRST_WORD = re.compile(r"""[\[("'+\-\s]*(?:\d+[ :|,])?([A-Za-z][A-Za-z_-]{0,23
 _TOKEN = re.compile(r"(?:([A-Za-z_]+)[\"']?\s*[=:]\s*)?(?:(\d+\.\d+)|(\d+))|[A-Za-z_]+")
 _HTTP_REQUEST = re.compile(r"((?:GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS|TRACE) (?:/|\*|http://)\S*) HTTP/1\.")
 _HTTP_RESPONSE = re.compile(r"HTTP/1\.[01] (\d{3}(?: [^\r\n]*)?)")
+_HTTP_INTERIM = re.compile(rb"\A(?:HTTP/1\.[01] 1(?!01)\d\d\b.*?\r\n\r\n)+", re.DOTALL)
 _ID_IN_PATH = re.compile(r"/(?!v\d+(?:/|$))[^/]*\d[^/]*")
 _REDIS_ARRAY = re.compile(r"\*\d+\r\n\$\d+\r\n")
 _REDIS_LENGTH = re.compile(r"[*$]\d+\r\n")
 _DECIMAL_PREFIX = re.compile(rb"\d{1,10}[:\n ]?(?=[\[{])")
 _SHOWN_BYTES = 16
+_BYTE_ORDERS: tuple[Literal["big", "little"], ...] = "big", "little"
 
 Fields = tuple[tuple[str, Value], ...]
 
@@ -66,8 +69,37 @@ def read_payload(data: bytes) -> Payload:
     return Payload("", shown[:_SHOWN_BYTES].hex(" ") + more, (("", data),), complete=False)
 
 
+def strip_interim(data: bytes) -> bytes:
+    """Return the data after any interim HTTP responses (RFC 9110, section 15.2).  No further response follows a 101."""
+    return _HTTP_INTERIM.sub(b"", data)
+
+
 @lru_cache(maxsize=4096)
 def _decode(data: bytes) -> Payload | None:
+    return _read_frames(data) or _read_message(strip_interim(data) or data)
+
+
+def _read_frames(data: bytes) -> Payload | None:
+    """Read several length-prefixed messages that were sent together.  The last one may be cut off."""
+    for size, order in product((4, 2, 8, 1), _BYTE_ORDERS):
+        if data[:size].decode("latin-1").isprintable():
+            continue
+        frames: list[Payload] = []
+        start = 0
+        while (end := start + size + int.from_bytes(data[start : start + size], order)) <= len(data):
+            body = data[start + size : end]
+            if (frame := _read_structured(body) or _read_text(body)) is None:
+                break
+            frames.append(frame)
+            start = end
+        is_cut = start < len(data) < end
+        if len(frames) + is_cut > 1 and (start == len(data) or (is_cut and frames[0].complete)):
+            text = "; ".join(frame.text for frame in frames) + ("; ..." if is_cut else "")
+            return Payload(frames[0].name, text, tuple(field for frame in frames for field in frame.fields), complete=not is_cut)
+    return None
+
+
+def _read_message(data: bytes) -> Payload | None:
     for body in _strip_prefixes(data):
         payload = _read_structured(body) or _read_text(body)
         if payload is not None:

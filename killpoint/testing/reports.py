@@ -49,6 +49,8 @@ def _advise_on_standard_calls(record: Record) -> list[str]:
     machine, failure = record.schedule.machine, record.failure
     if machine is None or failure is None or failure.name != machine.check or not any(step.rule for step in machine.steps):
         return []
+    if failure.signature[1] not in ("AssertionError", "Failed"):  # any other exception has compared nothing with a model
+        return []
     names = dict.fromkeys(each.operation for each in record.schedule.actions if isinstance(each, Call) and not is_rule_action(each))
     if not names:
         return []

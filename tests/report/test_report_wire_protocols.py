@@ -6,6 +6,9 @@ import pytest
 from wire_traces import COLUMN_N, NONE, ONE, SYNC, Wire, command, done, pack
 
 from killpoint.report.wire import read_http_requests
+from killpoint.report.wire.postgres import PostgresDecoder
+from killpoint.report.wire.postgres_values import format_value
+from killpoint.report.wire.redis import RedisDecoder
 from killpoint.sim.recording.trace import TracedSegment, TraceEvent
 
 READY, COPY_IN, COPY_OUT = pack("Z", b"I"), pack("G", b"\0", NONE), pack("H", b"\0", NONE)
@@ -163,3 +166,53 @@ def test_a_chunked_body_is_shown_without_its_sizes_wherever_it_is_cut(ending, bo
     data = b"POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nab\r\n" + ending
     send = TraceEvent(0, 0.0, "send", "c1", None, {"to": "web", "segment": TracedSegment("data", 1, 80, 0, len(data), data)})
     assert read_http_requests([send])[0].text == f"POST / {body}"
+
+
+def test_a_request_is_answered_by_its_final_response():
+    def send(index, host, to, ports, offset, data):
+        return TraceEvent(index, 0.0, "send", host, None, {"to": to, "segment": TracedSegment("data", *ports, offset, len(data), data)})
+
+    hints = b"HTTP/1.1 103 Early Hints\r\n\r\n"
+    trace = [send(0, "c1", "web", (1, 80), 0, b"GET / HTTP/1.1\r\n\r\n"), send(1, "web", "c1", (80, 1), 0, hints)]
+    trace += [TraceEvent(2, 0.0, "deliver", "c1", 1, {}), send(3, "web", "c1", (80, 1), len(hints), b"HTTP/1.1 410 Gone\r\n\r\n")]
+    [request] = read_http_requests(trace)
+    assert (request.result, request.answered) == ("410 Gone", None)
+
+
+@pytest.mark.parametrize("second", ["COMMIT PREPARED", "ROLLBACK PREPARED"])
+def test_a_prepared_transaction_keeps_its_locks_until_its_second_phase(second):
+    decoder = PostgresDecoder()
+    decoder.feed(struct.pack("!II", 9, 3 << 16) + b"\0", to_server=True)
+    decoder.feed(pack("R", bytes(4)) + READY, to_server=False)
+    for tag, name, status in ("BEGIN", "", b"T"), ("PREPARE TRANSACTION", " 'g'", b"I"), (second, " 'g'", b"I"):
+        decoder.feed(pack("Q", tag + name), to_server=True)
+        decoder.feed(done(tag, status), to_server=False)
+    assert [(each.setup, each.releases) for each in decoder.exchanges[-2:]] == [(False, False), (False, True)]
+
+
+@pytest.mark.parametrize("text", ["0.1", "1", "1234567", "16777216", "1.0000001", "3.4028235e+38", "-inf", "nan"])
+def test_a_real_has_the_fewest_digits_that_identify_it(text):
+    assert format_value(struct.pack("!f", float(text)), 700, binary=True) == text
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "MSETNX k1 1 k2 2",
+        "BZPOPMIN k1 k2 0",
+        "ZUNIONSTORE k1 2 k2 k3 WEIGHTS 1 2",
+        "LMPOP 2 k1 k2 LEFT",
+        "EVAL x 1 k1 y",
+        "XREADGROUP GROUP streams c streams k1 k2 > >",
+        "XGROUP CREATE k1 g 0",
+        "BITOP AND k1 k2",
+        "SORT k1 LIMIT 0 1 store k2",
+        "MIGRATE h 1 '' 0 5 KEYS k1 k2",
+        "SET k1 STREAMS x",
+        "PUBLISH news x",
+    ],
+)
+def test_the_keys_of_a_redis_command_are_found(line):
+    decoder = RedisDecoder()
+    decoder.feed(command(*line.split()), to_server=True)
+    assert decoder.exchanges[0].keys == tuple(word for word in line.split() if word[0] == "k")

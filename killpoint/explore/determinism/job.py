@@ -126,6 +126,8 @@ def run_schedules(request: Request, parent: Connection) -> None:
         if trace is None:
             record = generated.find_run(schedule) or run(schedule, scenario)
         else:
+            if leaks is not None and done:
+                leaks.begin_run()
             record = run(schedule, scenario, trace=True, trace_to=trace)
         struck = tuple(sorted({strike.fault for strike in record.strikes if strike.struck}))
         crossed = tuple(sorted(name for name, count in record.statistics.boundaries.items() if count))

@@ -44,6 +44,7 @@ class Leaks:
         self._watch = StateWatch(_is_watched, seen)
         self._late_watch = StateWatch(_is_watched, seen)
         self._globals: dict[int, list[str]] = {}
+        self._earlier: dict[str, str] = {}
         self.values = ImportValues({}, {})
         holders = self._watch.add_loaded(_is_watched)
         self._add_globals(holders)
@@ -58,8 +59,20 @@ class Leaks:
         """Add the modules that the last run has imported to the snapshot."""
         self._add_globals(self._late_watch.add_loaded(_is_watched))
 
+    def begin_run(self) -> None:
+        """Remember the changes so far, so that `find_changes` can distinguish those of the next run."""
+        self._earlier = self._describe_changes()
+
     def find_changes(self) -> list[str]:
-        """Describe each changed attribute or container, the user's first."""
+        """Describe each changed attribute or container.
+
+        The user's come first, and among them those that the last run has changed again.  A cache that is full changes no further.
+        """
+        texts = self._describe_changes()
+        names = sorted(texts, key=lambda name: (not is_user_module(name.partition(".")[0]), texts[name] == self._earlier.get(name)))
+        return [texts[name] for name in names]
+
+    def _describe_changes(self) -> dict[str, str]:
         texts: dict[str, str] = {}
         for watch, since in ((self._watch, "before the first run"), (self._late_watch, "after the run that imported it")):
             for change in watch.find_changes():
@@ -68,8 +81,7 @@ class Leaks:
                 old, new = _describe(change)
                 for name in self._list_names(change):
                     texts.setdefault(name, f"{name}: {old} {since}, {new} after this one")
-        names = sorted(texts, key=lambda name: not is_user_module(name.partition(".")[0]))
-        return [texts[name] for name in names]
+        return texts
 
     def _add_globals(self, holders: list[Holder]) -> None:
         self.values.add(holders)

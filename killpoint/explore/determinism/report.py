@@ -48,7 +48,10 @@ def summarize_divergence(found: Divergence | None) -> list[str]:
     """Return the lines of a failure report that give the cause, the first difference and the remedies."""
     if found is None:
         return []
-    details = [*_list_difference(found), *(f"outlives a run: {text}" for text in found.leaked[:_FIRST_SUSPECTS]), *found.remedies]
+    details = [*_list_difference(found), *(f"outlives a run: {text}" for text in found.leaked[:_FIRST_SUSPECTS])]
+    if others := found.leaked[_FIRST_SUSPECTS:]:
+        details.append(f"and {len(others):,} more, which `killpoint determinism FILE` lists")
+    details += found.remedies
     return [f"Replays differ.  The run depends on {found.cause}.", *(f"    {clean(line.strip(), 400)}" for line in details)]
 
 

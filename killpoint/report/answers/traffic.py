@@ -15,7 +15,7 @@ from ...properties._secrets.masking import LONGEST_SECRET, mask, mask_bytes
 from ...properties.rendering import render
 from ...sim.recording.trace import ServerSegment, TracedEnding, TracedSegment, TraceEvent
 from ..formatting import CONNECTION_FAULTS, connection_fault_text, format_count
-from ..payloads import read_payload
+from ..payloads import read_payload, strip_interim
 from ..segments import label_segment, segment_of
 from ..wire.connections import Connection, read_connections
 from ..wire.text import HIDDEN
@@ -280,7 +280,7 @@ def _describe_data(data: bytes) -> str:
     text = read_payload(data).text
     if not _HTTP.match(data):
         return text
-    head, _, body = data.partition(b"\r\n\r\n")
+    head, _, body = (strip_interim(data) or data).partition(b"\r\n\r\n")
     return f"{read_payload(head).text}  {body.decode(errors='backslashreplace')}".rstrip()
 
 

@@ -13,6 +13,7 @@
 | `table.py`, `incidents.py` | build the table of statements, faults and changes of role |
 | `routine.py`, `following.py` | find idle polls, and the statements that carry a value |
 | `locks.py` | find the locks that are never released |
+| `redis_keys.py` | find the keys of a Redis command |
 | `excerpt.py` | reduce a long table to the rows of the story |
 | `http.py` | pair HTTP requests with their responses |
 """

@@ -11,13 +11,13 @@ from urllib.parse import unquote
 
 from ...properties._secrets.masking import mask
 from ...sim.recording.trace import TRACED_BYTES, ServerSegment, TracedSegment, TraceEvent
+from ..payloads import strip_interim
 from .text import abbreviate, reveal_value
 
 __all__ = ["HttpRequest", "read_http_requests"]
 
 _REQUEST = re.compile(rb"([A-Z]{3,7} (?:/|\*|http://)\S*)(?: HTTP/1\.|\Z)")
 _RESPONSE = re.compile(rb"HTTP/1\.[01] (\d{3}[^\r\n]*)")
-_INTERIM = re.compile(rb"\AHTTP/1\.1 100 .*?\r\n\r\n", re.DOTALL)
 _CHUNKED = re.compile(rb"(?im)^transfer-encoding:.*\bchunked")
 _ENCODED = re.compile(rb"(?im)^content-encoding:[ \t]*(?!identity)([\w-]+)")
 _CHUNK_SIZE = re.compile(rb"([0-9A-Fa-f]{1,8})[^\r\n]*\r\n")
@@ -36,7 +36,7 @@ class _Message:
 
     def add(self, segment: TracedSegment) -> None:
         if not self.is_cut:
-            self.data = _INTERIM.sub(b"", self.data + segment.data)
+            self.data = strip_interim(self.data + segment.data)
             self.is_cut = segment.size > len(segment.data) or len(self.data) > 4 * TRACED_BYTES
 
     def read(self, first_line: re.Pattern[bytes]) -> str:
@@ -82,7 +82,7 @@ class HttpRequest:
         sent: The send of its first segment.
         call: The index of the event that invoked the client's open call, or None if the sender is not a client.
         events: The indices of the sends and deliveries of its data.
-        answered: The index of the first delivery of its response.
+        answered: The index of the first delivery of its final response.
         closed: The index of the event at which either side closed the connection.
         attempt: Its number among equal requests, from 1.  All before it had failed or were unanswered.
         is_resent: Whether another attempt follows.
@@ -208,7 +208,7 @@ class _Reader:
         if request is None:
             return
         request.events.append(event.index)
-        self._sends[event.index] = request, is_response
         if is_new:
             self._ends[route] = segment.sequence + segment.size
             (request.response if is_response else request.request).add(segment)
+        self._sends[event.index] = request, is_response and bool(request.response.data)

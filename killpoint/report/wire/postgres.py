@@ -137,6 +137,7 @@ class PostgresDecoder(Decoder):
         self._results: list[str] = []
         self._in_transaction = False
         self._has_session_locks = False
+        self._has_prepared = False  # a prepared transaction keeps its locks until its second phase
         self._transaction: list[Exchange] = []
 
     def close(self) -> Exchange | None:
@@ -378,7 +379,7 @@ class PostgresDecoder(Decoder):
         verb, tag = find_verb(tag), tag.replace("INSERT 0 ", "INSERT ")  # the 0 is an obsolete OID
         result = _format_result(tag, self._rows, self._row_count)
         self._rows, self._row_count = [], 0
-        if result == tag and not tag[-1:].isdigit() and not (verb == "ROLLBACK" and exchange.name in ("COMMIT", "END")):
+        if result == tag and not tag[-1:].isdigit() and not (verb == "ROLLBACK" and exchange.name in ("COMMIT", "END", "PREPARE")):
             result = ""  # it only repeats the statement
         if result and len(self._results) < _SHOWN_RESULTS:
             self._results.append(result)
@@ -388,6 +389,9 @@ class PostgresDecoder(Decoder):
         elif verb in ("COMMIT", "ROLLBACK"):
             self._in_transaction = False  # ReadyForQuery corrects this after a rollback to a savepoint
             exchange.releases = True
+            exchange.holds_locks |= tag.endswith(" PREPARED")
+        elif tag == "PREPARE TRANSACTION":
+            self._in_transaction, self._has_prepared = False, True
         exchange.in_transaction = self._in_transaction
         if "advisory_lock" in exchange.text.lower() and not self._is_pooled:
             self._has_session_locks = True
@@ -422,8 +426,9 @@ class PostgresDecoder(Decoder):
         if all(each.setup or controls_transaction(each.text) for each in self._transaction):
             for each in self._transaction:
                 each.setup = True
-        if not self._has_session_locks:
+        if not self._has_session_locks and not self._has_prepared:
             exchange.releases = True
+        self._has_prepared = False
         self._transaction.clear()
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import struct
+from array import array
 from collections.abc import Callable
 from contextlib import suppress
 from datetime import datetime, timedelta
@@ -85,6 +86,16 @@ def _format_integer(data: bytes) -> str:
     return str(int.from_bytes(data, signed=True))
 
 
+def _format_real(data: bytes) -> str:
+    """Format a 32-bit float with the fewest digits that identify it.  Nine always do."""
+    (number,) = struct.unpack("!f", data)
+    for digits in (6, 7, 8):
+        text = f"{number:.{digits}g}"
+        if array("f", [float(text)])[0] == number:
+            return text
+    return f"{number:.9g}"
+
+
 def _read_timestamp(data: bytes) -> datetime:
     return _EPOCH + timedelta(microseconds=struct.unpack("!q", data)[0])
 
@@ -102,7 +113,7 @@ _BINARY_FORMATS: dict[int, Callable[[bytes], str]] = {
     23: _format_integer,
     26: lambda data: str(struct.unpack("!I", data)[0]),  # oid
     28: lambda data: str(struct.unpack("!I", data)[0]),  # xid
-    700: lambda data: f"{struct.unpack('!f', data)[0]:g}",
+    700: _format_real,
     701: lambda data: repr(struct.unpack("!d", data)[0]),
     1082: lambda data: f"'{(_EPOCH + timedelta(days=struct.unpack('!i', data)[0])).date()}'",
     1083: lambda data: f"'{_read_timestamp(data).time()}'",

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from .exchanges import Decoder, Exchange
+from .redis_keys import locate_keys
 from .redis_peers import ReplicationReader
 from .resp import RespValue, format_reply, format_word, parse_value, split_inline
 from .text import BRIEF_WIDTH, HIDDEN, abbreviate, extract_content
@@ -15,8 +16,6 @@ from .text import BRIEF_WIDTH, HIDDEN, abbreviate, extract_content
 __all__ = ["RedisDecoder"]
 
 _BLOCKING = frozenset(b"BLPOP BRPOP BRPOPLPUSH BLMOVE BLMPOP BZPOPMIN BZPOPMAX BZMPOP WAIT WAITAOF XREAD XREADGROUP".split())
-_ONLY_KEYS = frozenset(b"MGET DEL UNLINK EXISTS WATCH SUNION SINTER SDIFF".split())
-_MOVES = frozenset(b"LMOVE BLMOVE RPOPLPUSH BRPOPLPUSH SMOVE RENAME COPY".split())
 _SETUP = frozenset(b"HELLO AUTH SELECT PING COMMAND QUIT READONLY".split())
 _OPTIONAL_SETUP = frozenset(
     (b"CLIENT SETINFO", b"CLIENT SETNAME", b"CLIENT MAINT_NOTIFICATIONS", b"CLIENT TRACKING", b"SCRIPT LOAD", b"SCRIPT EXISTS")
@@ -218,7 +217,7 @@ def _describe_command(words: Sequence[bytes]) -> Exchange:
     exchange = Exchange(name.decode() if _NAME.fullmatch(name) else "command", abbreviate(" ".join([format_word(name), *shown])))
     exchange.brief = abbreviate(" ".join(_shorten_word(word) for word in [format_word(name), *shown]), BRIEF_WIDTH)
     exchange.content = extract_content(words)
-    exchange.keys = _find_keys(name, shown)
+    exchange.keys = tuple(shown[place] for place in locate_keys(name, words[1:]) if place < _SHOWN_WORDS)
     exchange.setup = name in _SETUP or command in _OPTIONAL_SETUP
     exchange.sleeps = name in _BLOCKING or command == b"DEBUG SLEEP"
     return exchange
@@ -253,18 +252,6 @@ def _format_arguments(name: bytes, arguments: Sequence[bytes]) -> list[str]:
     if name.startswith(b"EVALSHA") and shown:
         shown[0] = f"{shown[0][:_SHOWN_HASH]}\u2026"
     return shown
-
-
-def _find_keys(name: bytes, arguments: list[str]) -> tuple[str, ...]:
-    """Return the keys among the formatted arguments of a command.  Most commands have one, which comes first."""
-    if name.startswith((b"EVAL", b"FCALL")):
-        count = "".join(arguments[1:2])
-        return tuple(arguments[2 : 2 + int(count)]) if count.isdecimal() else ()
-    if name in _ONLY_KEYS:
-        return tuple(arguments)
-    if "STREAMS" in arguments:
-        return (*arguments[arguments.index("STREAMS") + 1 :],)[:1]
-    return tuple(arguments[: 2 if name in _MOVES else 1])
 
 
 def _is_password(name: bytes, before: Sequence[bytes]) -> bool:

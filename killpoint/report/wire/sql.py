@@ -22,6 +22,7 @@ _TABLE = re.compile(r"\b(?:FROM|JOIN|INTO|TRUNCATE|(?<!FOR )(?<!DO )(?<!KEY )UPD
 _COLUMNS = re.compile(r"(SELECT )[^()']*?,[^()']*?( FROM .*)", re.IGNORECASE)
 _SLEEP = re.compile(r"\bpg_sleep(?:_for|_until)?\s*\(", re.IGNORECASE)
 _CONTROL = frozenset({"BEGIN", "START", "COMMIT", "END", "ROLLBACK", "ABORT", "SAVEPOINT", "RELEASE"})
+_SECOND_PHASE = re.compile(r"(?:COMMIT|ROLLBACK) PREPARED\b", re.IGNORECASE)
 _SETUP = re.compile(
     r"""
     | (?:SHOW|DEALLOCATE|DISCARD|RESET)\ .*
@@ -85,8 +86,8 @@ def _split_statements(sql: str) -> list[str]:
 
 
 def controls_transaction(sql: str) -> bool:
-    """Return True if formatted SQL only begins or ends a transaction or a savepoint."""
-    return find_verb(sql) in _CONTROL and ";" not in sql
+    """Return True if formatted SQL only begins or ends a transaction or a savepoint of its own connection."""
+    return find_verb(sql) in _CONTROL and ";" not in sql and not _SECOND_PHASE.match(sql)
 
 
 def is_setup(sql: str) -> bool:
