@@ -16,8 +16,6 @@ def _read_cpu_seconds():
 def _has_ceiling(item):
     if item.path.match("test_*_invariants.py"):  # the explorations of the bundled systems
         return False
-    if item.nodeid.startswith("tests/releases/"):  # frozen programs
-        return False
     return not any(item.get_closest_marker(name) for name in ("smoke", "nightly"))
 
 

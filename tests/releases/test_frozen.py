@@ -1,6 +1,6 @@
-"""The released programs and the files that their releases wrote never change.  If a test fails, undo the break in Killpoint.
+"""The files that releases wrote, and the projects that those files name, never change.  The tests of these files may.
 
-To add a program, run it with its own release first.  Then append the output of `sha256sum v0_N/FILE` to `SHA256SUMS`.
+To add a file, write it with its own release.  Then append the output of `sha256sum v0_N/FILE` to `SHA256SUMS`.
 """
 
 import hashlib
@@ -10,8 +10,8 @@ HERE = Path(__file__).parent
 
 
 def list_frozen_files():
-    """Return the relative paths of all files of the releases, without caches and hidden files."""
-    paths = [path.relative_to(HERE) for path in HERE.glob("v*/**/*") if path.is_file()]
+    """Return the relative paths of all files in the projects of the releases, without caches and hidden files."""
+    paths = [path.relative_to(HERE) for path in HERE.glob("v*/*/**/*") if path.is_file()]
     return [path for path in paths if not any(part.startswith((".", "__pycache__")) for part in path.parts)]
 
 

@@ -8,6 +8,8 @@ from pathlib import Path
 
 import pytest
 
+pytestmark = pytest.mark.smoke
+
 PROJECT = Path(__file__).parent / "project"
 FILES = sorted(str(path.relative_to(PROJECT)) for path in PROJECT.rglob("*.json"))
 FAILURES = [name for name in FILES if "never-ok" not in name]

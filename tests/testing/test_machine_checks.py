@@ -10,6 +10,8 @@ from hypothesis.stateful import Bundle, initialize, invariant, multiple, rule, r
 
 from killpoint import ClusterMachine, Scenario, Unknown, faults, operation, unique
 
+pytestmark = pytest.mark.medium
+
 SETTINGS = settings(database=None, deadline=None, phases=[Phase.generate], stateful_step_count=15)
 
 

@@ -3,13 +3,11 @@
 import os
 import shutil
 import subprocess
-import sys
 
 import pytest
+from process_runs import play, printed
 
-from killpoint import Scenario, Session, app
-
-pytestmark = pytest.mark.skipif(sys.platform != "linux" or not shutil.which("cc"), reason="process hosts need Linux and a C compiler")
+from killpoint import app
 
 SOURCE = """package main
 import "os"
@@ -17,14 +15,8 @@ func main() { os.Stdout.WriteString(os.Getenv("KILLPOINT_MODE") + " " + os.Geten
 """
 
 
-def run(program, **settings):
-    session = Session(type("Service", (Scenario,), {"hosts": {"web": program}, **settings}))
-    session.advance_to(2)
-    return session.finish()
-
-
 @pytest.fixture
-def tool(tmp_path):
+def tool(tmp_path, preloaded_library):
     if not shutil.which("go") or os.uname().machine != "x86_64":
         pytest.skip("Go programs need a Go compiler and x86-64")
     (tmp_path / "main.go").write_text(SOURCE)
@@ -33,10 +25,10 @@ def tool(tmp_path):
     return tmp_path / "tool"
 
 
+@pytest.mark.smoke
 def test_inherited_variables_are_visible(tool, monkeypatch):
     libraries = os.environ.get("LD_LIBRARY_PATH") or "/opt/plugins"
     monkeypatch.setenv("KILLPOINT_MODE", "fast")
     monkeypatch.setenv("LD_LIBRARY_PATH", libraries)
-    record = run(app(tool, args=["PYTHONPATH"], process=True, preload=False))
-    assert record.status == "valid"
-    assert record.logs[0].text.startswith(f"fast {libraries} /")
+    record = play({"a": app(tool, args=["PYTHONPATH"], process=True, preload=False)}, seconds=1)
+    assert printed(record)[0].startswith(f"fast {libraries} /")

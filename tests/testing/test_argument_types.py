@@ -1,4 +1,4 @@
-"""Values keep their types in a saved schedule without any annotation, and in a recorded history on request."""
+"""Arguments keep their types in a saved schedule and in a script's actions, without any annotation."""
 # ruff: noqa: RUF012
 
 from dataclasses import dataclass
@@ -10,8 +10,10 @@ from uuid import UUID
 import pytest
 
 import killpoint
-from killpoint import Call, Cluster, Inject, PropertyFailedError, Recorder, Scenario, check, faults, operation
+from killpoint import Call, Cluster, Inject, PropertyFailedError, Scenario, faults, operation
 from killpoint.cli import main
+
+pytestmark = pytest.mark.medium
 
 
 class Tier(Enum):
@@ -21,11 +23,6 @@ class Tier(Enum):
 
 @dataclass(frozen=True)
 class Paid:
-    number: object
-
-
-@dataclass(frozen=True)
-class Cancelled:
     number: object
 
 
@@ -93,13 +90,3 @@ def test_applied_actions_happen_at_their_times():
 def test_an_applied_kill_exposes_a_bug():
     with pytest.raises(PropertyFailedError, match="a stale file"):
         apply_actions(CannotRestart)
-
-
-@pytest.mark.parametrize(("read", "status"), [(Paid(7), "valid"), (Cancelled(7), "invalid")])
-def test_a_recorder_distinguishes_classes(read, status):
-    log = Recorder(keep_types=True)
-    with log.call("c1", "put", ("x", Paid(7))):
-        pass
-    with log.call("c1", "get", "x") as attempt:
-        attempt.result = read
-    assert check(log.history(), "kv").status == status

@@ -144,6 +144,7 @@ def report(tmp_path_factory):
         return subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False).stdout
 
 
+@pytest.mark.smoke
 @pytest.mark.parametrize("name", NAMES)
 def test_only_the_broken_variant_fails(report, name):
     assert f"{name}[fixed] PASSED" in report

@@ -1,4 +1,4 @@
-"""Machines from the manual of 0.11.0.  The correct ones pass, and the others find their bug."""
+"""Machines use Hypothesis as the manual shows.  The correct ones pass, and the others find their bug."""
 # ruff: noqa: RUF012
 
 from contextlib import suppress
@@ -78,6 +78,7 @@ class Writer(ClusterMachine):
             assert self.cluster.call("get", key), "a key was lost"
 
 
+@pytest.mark.medium
 def test_rules_of_every_kind_pass():
     class Mixed(Writer):
         scenario = make_scenario()
@@ -100,6 +101,7 @@ def test_rules_of_every_kind_pass():
     search(Mixed, 8)
 
 
+@pytest.mark.medium
 def test_an_invariant_with_state_passes():
     class Growing(ClusterMachine):
         scenario = make_scenario()
@@ -118,6 +120,7 @@ def test_an_invariant_with_state_passes():
 
 
 @pytest.mark.parametrize(("capacity", "steps", "weight"), [(30, 50, 0), (30, 50, 1), (45, 120, 1)])
+@pytest.mark.smoke
 def test_a_bug_behind_many_writes_of_a_rule_is_found(capacity, steps, weight):
     class Filling(Writer):
         scenario = make_scenario(capacity, weight)

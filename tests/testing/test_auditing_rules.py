@@ -10,6 +10,8 @@ from hypothesis.stateful import rule, run_state_machine_as_test
 
 from killpoint import ClusterMachine, Scenario, Unknown, faults, operation, unique
 
+pytestmark = pytest.mark.medium
+
 
 async def keep_entries(host):
     """Append entries, and rewrite the file after every third.  A kill in between loses all."""

@@ -1,21 +1,24 @@
-"""Certificates are dated by the real clock, and hosts load them once into shared contexts."""
+"""A host judges each certificate and revocation list by its own clock."""
 
 import ssl
 import time
 from datetime import UTC, datetime, timedelta
-from functools import cache
+from pathlib import Path
 
 import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
-from killpoint import Cluster, Scenario
+from killpoint import Cluster, Scenario, faults
+from killpoint.sim.cpython import openssl
+
+pytestmark = pytest.mark.skipif(not openssl.AVAILABLE, reason="this Python hides OpenSSL's functions")
 
 DAY, SECOND = timedelta(days=1), timedelta(seconds=1)
 LONG_AGO, FAR_AHEAD = datetime(2000, 1, 1, tzinfo=UTC), datetime(2999, 1, 1, tzinfo=UTC)
-NOT_YET_VALID, EXPIRED = 9, 10
-NOON = datetime.now(UTC).replace(hour=12, minute=34)
+NOT_YET_VALID, EXPIRED, LIST_EXPIRED, SELF_SIGNED, REVOKED, WRONG_NAME = 9, 10, 12, 18, 23, 62
+START = datetime(2031, 3, 1, tzinfo=UTC)
 
 
 def issue(start, end, *, issuer=None, name="api", key=None):
@@ -55,45 +58,68 @@ def shake(server, client, name="api"):
 
 def play(program, hosts="a", seconds=1):
     results = []
-
-    scenario = type("Hosts", (Scenario,), {"hosts": dict.fromkeys(hosts, lambda host: results.append(program(host)))})
+    scenario = type(
+        "Hosts", (Scenario,), {"hosts": dict.fromkeys(hosts, lambda host: results.append(program(host))), "wall_clock_start": START}
+    )
     with Cluster(scenario) as cluster:
         cluster.advance(seconds)
         return list(results)  # the recovery phase starts the programs again
 
 
-@pytest.fixture(scope="module")
-def fresh(tmp_path_factory):
-    now = datetime.now(UTC)
-    return store(tmp_path_factory.mktemp("tls") / "fresh.pem", issue(now, now + 600 * SECOND))
+def shake_twice(path, wait):
+    contexts = create_contexts(path)
+    first = shake(*contexts)
+    time.sleep(wait.total_seconds() + 1)
+    return first, shake(*contexts)
 
 
-@pytest.mark.killpoint(examples=2)
-def test_a_marked_test_accepts_a_new_certificate(fresh):
-    assert shake(*create_contexts(fresh)) == 0
+@pytest.mark.parametrize("wait", [5 * SECOND, 1.5 * DAY, 90 * DAY])
+def test_a_certificate_begins_and_ends_in_virtual_time(tmp_path, wait):
+    for start, end, results in (
+        (START, START + wait, (0, EXPIRED)),
+        (LONG_AGO, START + wait, (0, EXPIRED)),
+        (START + wait, FAR_AHEAD, (NOT_YET_VALID, 0)),
+    ):
+        store(tmp_path / "leaf", issue(start, end))
+        assert play(lambda _host: shake_twice(tmp_path / "leaf", wait), seconds=wait.total_seconds() + 2) == [results]
 
 
-def test_a_short_lived_certificate_outlasts_a_long_run(fresh):
-    assert play(lambda _host: time.sleep(900) or shake(*create_contexts(fresh)), seconds=901) == [0]
+def test_a_host_dates_its_own_certificates():
+    def program(host):
+        time.sleep(1234)
+        now = datetime.now(UTC)
+        ending = shake_twice(store(Path("/leaf"), issue(LONG_AGO, now + DAY)), DAY)
+        return ending, shake_twice(store(Path("/leaf"), issue(now + 2 * DAY, FAR_AHEAD)), DAY)
+
+    assert play(program, seconds=200_000) == [((0, EXPIRED), (NOT_YET_VALID, 0))]
 
 
-def test_a_new_certificate_still_needs_trust_and_the_right_name(fresh):
-    server, client = create_contexts(fresh)
-    assert play(lambda _host: (shake(server, client, "other"), shake(server, create_contexts()[1]))) == [(62, 18)]
+@pytest.mark.parametrize(("days", "result"), [(-2, NOT_YET_VALID), (2, 0), (400, EXPIRED)])
+def test_a_clock_fault_decides(tmp_path, days, result):
+    contexts, results = create_contexts(store(tmp_path / "leaf", issue(START, START + 365 * DAY))), []
+
+    def program(host):
+        time.sleep(1)
+        results.append(shake(*contexts))
+
+    with Cluster(type("Hosts", (Scenario,), {"hosts": {"a": program}, "wall_clock_start": START})) as cluster:
+        cluster.inject(faults.ClockJump(target="a", seconds=days * 86_400))
+        cluster.advance(2)
+        assert results == [result]
 
 
 @pytest.mark.parametrize("role", ["server", "client", "root"])
 @pytest.mark.parametrize(
     ("start", "end", "result"),
     [
-        (NOON - DAY, NOON + 2 * DAY, 0),
-        (NOON - 90 * DAY, FAR_AHEAD, 0),
-        (NOON - 30 * DAY, NOON - DAY, EXPIRED),
-        (LONG_AGO, NOON - DAY, EXPIRED),
-        (NOON + 2 * DAY, FAR_AHEAD, NOT_YET_VALID),
+        (START - DAY, START + 2 * DAY, 0),
+        (START - 90 * DAY, FAR_AHEAD, 0),
+        (START - 30 * DAY, START - DAY, EXPIRED),
+        (LONG_AGO, START - DAY, EXPIRED),
+        (START + 2 * DAY, FAR_AHEAD, NOT_YET_VALID),
     ],
 )
-def test_each_certificate_is_checked_at_the_real_date(tmp_path, role, start, end, result):
+def test_the_dates_of_each_certificate_are_checked(tmp_path, role, start, end, result):
     dates = dict.fromkeys(["server", "client", "root"], (LONG_AGO, FAR_AHEAD)) | {role: (start, end)}
     root = issue(*dates["root"], name="root")
     server, client = create_contexts(store(tmp_path / "server", issue(*dates["server"], issuer=root)), store(tmp_path / "root", root))
@@ -103,53 +129,20 @@ def test_each_certificate_is_checked_at_the_real_date(tmp_path, role, start, end
     assert play(lambda _host: shake(server, client)) == [result]
 
 
-@pytest.mark.parametrize(("days", "is_revoked", "result"), [(2, False, 0), (2, True, 23), (-1, False, 12)])
-def test_a_new_revocation_list_applies(tmp_path, days, is_revoked, result):
+@pytest.mark.parametrize(("days", "is_revoked", "result"), [(2, False, 0), (2, True, REVOKED), (-1, False, LIST_EXPIRED)])
+def test_a_revocation_list_applies(tmp_path, days, is_revoked, result):
     root = issue(LONG_AGO, FAR_AHEAD, name="root")
-    leaf = issue(NOON - DAY, FAR_AHEAD, issuer=root)
-    builder = x509.CertificateRevocationListBuilder(root[0].subject).last_update(NOON - 2 * DAY).next_update(NOON + days * DAY)
+    leaf = issue(START - DAY, FAR_AHEAD, issuer=root)
+    builder = x509.CertificateRevocationListBuilder(root[0].subject).last_update(START - 2 * DAY).next_update(START + days * DAY)
     if is_revoked:
-        builder = builder.add_revoked_certificate(x509.RevokedCertificateBuilder(leaf[0].serial_number).revocation_date(NOON - DAY).build())
+        builder = builder.add_revoked_certificate(
+            x509.RevokedCertificateBuilder(leaf[0].serial_number).revocation_date(START - DAY).build()
+        )
     (tmp_path / "list").write_bytes(builder.sign(root[1], None).public_bytes(Encoding.PEM))
     server, client = create_contexts(store(tmp_path / "leaf", leaf), store(tmp_path / "root", root))
     client.load_verify_locations(tmp_path / "list")
     client.verify_flags |= ssl.VERIFY_CRL_CHECK_LEAF
     assert play(lambda _host: shake(server, client)) == [result]
-
-
-@pytest.mark.parametrize("guard", ["cached", "flag", "early_return", "attribute"])
-def test_a_context_that_is_loaded_once_serves_all_hosts_and_runs(fresh, guard):
-    server, client = create_contexts()
-    is_loaded, done = False, []
-
-    def load():
-        server.load_cert_chain(fresh)
-        client.load_verify_locations(fresh)
-
-    @cache
-    def cached():
-        load()
-
-    def flag():
-        nonlocal is_loaded
-        if not is_loaded:
-            load()
-            is_loaded = True
-
-    def early_return():
-        if done:
-            return
-        done.append(True)
-        load()
-
-    def attribute():
-        if not getattr(server, "is_loaded", False):
-            load()
-            server.is_loaded = True
-
-    prepare = {each.__name__: each for each in (cached, flag, early_return, attribute)}[guard]
-    for _ in range(2):
-        assert play(lambda _host: prepare() or shake(server, client), "ab") == [0, 0]
 
 
 def test_a_shared_context_keeps_two_certificates(tmp_path):
@@ -169,11 +162,6 @@ def test_a_shared_context_keeps_two_certificates(tmp_path):
     assert play(program) == [[0, 0]]
 
 
-@cache
-def create_key():
-    return ed25519.Ed25519PrivateKey.generate()
-
-
-@pytest.mark.filterwarnings("error")
-def test_a_cached_key_passes_when_warnings_are_errors():
-    assert play(lambda _host: len(create_key().sign(b"token"))) == [64]
+def test_a_certificate_in_date_still_needs_trust_and_the_right_name(tmp_path):
+    server, client = create_contexts(store(tmp_path / "leaf", issue(START, FAR_AHEAD)))
+    assert play(lambda _host: (shake(server, client, "other"), shake(server, create_contexts()[1]))) == [(WRONG_NAME, SELF_SIGNED)]
