@@ -24,6 +24,7 @@ from pathlib import Path
 from types import FrameType, TracebackType
 from typing import Self
 
+from ..explore.support.time_limits import TimeLimit
 from ..properties._support.interruption import Interrupted, check_watcher
 
 try:
@@ -31,7 +32,7 @@ try:
 except ImportError:  # pragma: no cover  # Windows
     resource = None  # type: ignore[assignment]
 
-__all__ = ["GRACE", "Limits", "available_megabytes", "resident_megabytes"]
+__all__ = ["DEFAULT_TIMEOUT", "GRACE", "Limits", "available_megabytes", "resident_megabytes"]
 
 TICK = 0.05
 """Seconds between two checks of the clock and memory."""
@@ -48,11 +49,18 @@ GRACE = 5.0
 MEGABYTE = 1 << 20
 
 
+class _CpuSeconds(float):
+    """The seconds of a limit that the user has not chosen.  They count CPU time (`explore/support/time_limits.py`)."""
+
+
+DEFAULT_TIMEOUT: float = _CpuSeconds(60)
+
+
 class Limits:
     """A context manager that raises `Interrupted` when a time or memory limit is exceeded.  Nested limits all apply.
 
     Args:
-        seconds: The wall-clock limit, or None.
+        seconds: The time limit, or None.  It counts wall time, except for `DEFAULT_TIMEOUT`.
         megabytes: The limit on resident memory, or None.
         grace: Extra seconds, which let nested limits expire first.
     """
@@ -61,7 +69,7 @@ class Limits:
         self.seconds = seconds
         self.grace = grace
         self.megabytes = megabytes
-        self._ends = float("inf")
+        self._limit: TimeLimit | None = None
         self._next = float("-inf")
         self._raised: Interrupted | None = None
         self._watching = False
@@ -85,7 +93,7 @@ class Limits:
 
     def __enter__(self) -> Self:
         if self.seconds is not None:
-            self._ends = time.monotonic() + self.seconds + self.grace
+            self._limit = TimeLimit(self.seconds + self.grace, counts_cpu=isinstance(self.seconds, _CpuSeconds))
         self._watching = True
         self._signals = hasattr(signal, "setitimer") and threading.current_thread() is threading.main_thread()
         if self._signals:
@@ -144,7 +152,7 @@ class Limits:
             self._report(raised)
 
     def _exceeded_reason(self) -> str:
-        if time.monotonic() > self._ends:
+        if self._limit is not None and self._limit.is_reached():
             return self._timeout_reason()
         if self.megabytes is not None and resident_megabytes() > self.megabytes:
             return f"not decided within {self.megabytes:,.0f} MB of memory, which depends on the machine"

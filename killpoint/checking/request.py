@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, fields, replace
 from difflib import get_close_matches
 from shlex import quote
@@ -15,6 +15,9 @@ from ..properties.consistency import GUARANTEES
 from ..properties.history import Value
 from ..properties.isolation import LEVELS, WORKLOADS, Isolation
 from ..properties.isolation.levels import SYNONYMS
+from ..properties.linearizability.checker import Linearizable
+from ..properties.linearizability.plain_refusals import read_fault_errors
+from ..properties.models.plain.model import PlainModel
 from ..properties.models.user_model import guard_specification
 from ..properties.registry import Checker, all_checkers, find_checker
 from ..properties.specification import Specification
@@ -86,6 +89,21 @@ class Question:
         if consistency is not None:
             _check_consistency(consistency, (name,), None)
         return cls((name,), {name: specification}, {}, {}, None if consistency == "linearizable" else consistency)
+
+    def declare_faults(self, errors: Collection[str]) -> Self:
+        """Return the request with `Linearizable`'s `fault_errors` for each plain class.
+
+        Raises:
+            UnknownModelError: There are errors, but no plain class.
+        """
+        texts = read_fault_errors(errors)
+        if not texts:
+            return self
+        plain = {name: model for name, model in self.specifications.items() if isinstance(model, PlainModel)}
+        if not plain:
+            raise UnknownModelError(f"fault errors are for a plain class, and not for {' and '.join(self.names)}: leave them out")
+        declared = {name: Linearizable(model, fault_errors=texts).specification for name, model in plain.items()}
+        return replace(self, specifications={**self.specifications, **declared})
 
 
 def _require_checker(name: str) -> Checker:

@@ -381,6 +381,8 @@ def _add_check_options(command: _Parser) -> None:
     )
     option_help = "set a model option, for example total=100 for bank or initial=0 for register"
     command.add_argument("--option", action="append", default=[], metavar="NAME=VALUE", help=option_help)
+    fault_help = "for a plain class: a failure whose error begins with TEXT was caused by a fault, and is no refusal; repeat the option"
+    command.add_argument("--fault-error", action="append", default=[], metavar="TEXT", help=fault_help)
     command.add_argument("--isolation", metavar="LEVEL", help="isolation level, such as serializable (default strict-serializable)")
     command.add_argument(
         "--consistency",
@@ -396,7 +398,7 @@ def _add_check_options(command: _Parser) -> None:
     reading.add_argument("--ignore", type=_names, default=(), metavar="FIELDS", help=_IGNORE)
 
     limits = command.get_group("limits")
-    limits.add_argument("--timeout", type=_seconds, default=60.0, metavar="S", help="give up after S seconds (default 60)")
+    limits.add_argument("--timeout", type=_seconds, metavar="S", help="give up after S seconds (default: 60 of CPU time)")
     limits.add_argument("--memory", type=_megabytes, metavar="MB", help="give up above MB megabytes (default: half of available memory)")
 
 

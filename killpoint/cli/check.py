@@ -21,7 +21,6 @@ from __future__ import annotations
 
 import os
 import threading
-import time
 import traceback
 from argparse import Namespace
 from collections.abc import Callable, Sequence
@@ -29,9 +28,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from ..checking import Question, examine, fitting, models, none_fits
-from ..checking.limits import GRACE, Limits, available_megabytes
+from ..checking.limits import DEFAULT_TIMEOUT, GRACE, Limits, available_megabytes
 from ..checking.user_models import is_user_model
 from ..errors import is_bad_input
+from ..explore.support.time_limits import TimeLimit
 from ..properties._support.interruption import Interrupted
 from ..properties.readers import ReadError, read_history
 from ..properties.registry import INSTALLED
@@ -71,6 +71,8 @@ def run(options: Namespace) -> int:
         return VALID
     if options.file is None:
         raise UsageError(f"check needs a FILE and --model NAME; models are {', '.join(models())}")
+    if options.timeout is None:
+        options.timeout = DEFAULT_TIMEOUT
     name = str(options.file)  # taken now, because `spool_stdin` replaces `-` with a temporary path that means nothing to the user
     model = ",".join(options.model or ())
     try:
@@ -120,7 +122,8 @@ def _check_file(model: str, options: Namespace) -> Verdict:
     """Check the file.  A user's specification runs in a child process, so that it can be killed if it hangs."""
     if not any(is_user_model(name.strip()) for name in model.split(",")):
         return _check_within_limits(model, options)
-    verdict = run_in_child(lambda: _check_within_limits(model, options), _sum_timeouts(model, options) + GRACE)
+    seconds = _sum_timeouts(model, options) + GRACE
+    verdict = run_in_child(lambda: _check_within_limits(model, options), seconds, counts_cpu=options.timeout is DEFAULT_TIMEOUT)
     if verdict is None:
         why = f"not decided within {options.timeout:g} s, before the deadline, and the specification had to be killed"
         verdict = Verdict(model, Status.UNKNOWN, why)
@@ -132,7 +135,7 @@ def _sum_timeouts(model: str, options: Namespace) -> float:
     return len(model.split(",")) * float(options.timeout)
 
 
-def run_in_child(work: Callable[[], Verdict], seconds: float) -> Verdict | None:
+def run_in_child(work: Callable[[], Verdict], seconds: float, *, counts_cpu: bool = False) -> Verdict | None:
     """Return the verdict of `work` from a forked process.  Kill the process and return None after `seconds`.
 
     No signal interrupts a C call such as `sum(range(10**12))`.  Without `fork`, `work` runs in this process.  It also does so beside other
@@ -157,10 +160,10 @@ def run_in_child(work: Callable[[], Verdict], seconds: float) -> Verdict | None:
                 raise
             parent.send(UsageError(str(error)))
 
-    deadline = time.monotonic() + seconds
+    limit = TimeLimit(seconds, counts_cpu=counts_cpu)
     try:
         with Worker.fork(send_verdict) as worker:
-            verdicts = [verdict for _, verdict in messages([worker], lambda: time.monotonic() >= deadline)]
+            verdicts = [verdict for _, verdict in messages([worker], limit.is_reached)]
     except WorkerDiedError as error:
         raise UsageError(f"the process that ran the specification {error}, without an answer") from None
     except WorkerError as error:
@@ -179,6 +182,7 @@ def _check_within_limits(model: str, options: Namespace) -> Verdict:
         further_seconds = _sum_timeouts(model, options) - options.timeout
         with Limits(options.timeout, memory, grace=further_seconds + _OUTER_GRACE):
             question = Question.of(model, options.isolation, options.consistency, _parse_options(options.option))
+            question = question.declare_faults(options.fault_error)
             with ReadProgress(quiet=options.json) as progress:
                 examined = examine(options.file, question, options.timeout, gaps=options.gaps, ignored=options.ignore, told=progress)
     except Interrupted as stop:

@@ -8,7 +8,7 @@ enforce a time limit sets `check_watcher.listener` and reads the clock itself.  
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from types import TracebackType
 from typing import Protocol, Self
 
@@ -61,6 +61,8 @@ class _ListenerState:
         """Returns True once a stop was requested.  The current check should then end undecided."""
         self.stopped = False
         """Whether a stop request left a check undecided."""
+        self.outside_hosts: Callable[[], AbstractContextManager[None]] = nullcontext
+        """Gives a block the real operating system, even if a simulated host has started the check."""
 
 
 check_watcher = _ListenerState()

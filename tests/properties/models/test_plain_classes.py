@@ -87,7 +87,7 @@ def test_results_and_refusals_are_checked(call, status, per):
 
 
 def test_a_failure_that_the_model_does_not_name_is_reported_as_unchecked():
-    verdict = judge(Rooms, ("book", (1, "ann"), ConnectionRefusedError), ("guest", 1, None))
+    verdict = judge(Rooms, ("book", (1, "ann"), ConnectionRefusedError), ("guest", 1, None), fault_errors=["Connection"])
     assert verdict.status is Status.VALID
     assert "'ConnectionRefusedError: no' were not checked" in verdict.reason
 

@@ -1,13 +1,14 @@
 """Which failures of a recorded history are refusals of a plain class."""
 
 import queue
+import shlex
 
 import pytest
 from test_plain_classes import BOOK, Rooms, Taken, judge, record
 from test_plain_replays import judge_both, overlap
 
 import killpoint
-from killpoint.properties import Complete, History, Invoke
+from killpoint.properties import Complete, History, Invoke, Linearizable, verdict_of
 
 
 def fail(function, argument, error, *before):
@@ -64,9 +65,54 @@ def test_a_failure_that_may_be_a_refusal_makes_a_pass_unknown(error):
     assert judge_both(Rooms, fail("book", (2, "bob"), error, BOOK, BOOK)) == "invalid"
 
 
-@pytest.mark.parametrize("error", [None, "Failed: anything", "ReadTimeout", "ConnectError: no", "no-leader", "503", "Node is rebooting"])
-def test_a_fault_or_free_text_is_dropped(error):
-    assert judge_both(Rooms, fail("book", (2, "bob"), error, BOOK)) == "valid"
+@pytest.mark.parametrize(
+    ("error", "declared"),
+    [
+        (None, ""),
+        ("ReadTimeout", "ReadTimeout"),
+        ("ConnectError: no", "ConnectError"),
+        ("it's 503", "it's 503"),
+        (("no-node", 2), "no-node"),
+    ],
+)
+def test_only_a_declared_fault_is_dropped_and_the_verdict_shows_how(error, declared):
+    history = fail("book", (2, "bob"), error, BOOK)
+    assert judge_both(Rooms, history) == "unknown"
+    assert f"--fault-error={shlex.quote(declared)}, or in Python with fault_errors={[declared]}" in killpoint.check(history, Rooms).reason
+    assert killpoint.check(history, Rooms, fault_errors=["other", declared]).status == "valid"
+    assert verdict_of(Linearizable(Rooms, fault_errors=declared), history).status == "valid"
+    assert killpoint.check(history, Rooms, fault_errors=["other"]).status == "unknown"
+
+
+def test_an_error_that_begins_with_failed_is_declared():
+    assert [judge_both(Rooms, fail("book", (2, "bob"), error, BOOK)) for error in ("Failed: no", "Failed to pay")] == ["valid", "unknown"]
+
+
+def test_a_declaration_hides_no_named_refusal():
+    assert killpoint.check(fail("book", (2, "bob"), "Taken", BOOK), Rooms, fault_errors=["T", ""]).status == "invalid"
+
+
+def test_fault_errors_need_a_plain_class_and_strings():
+    with pytest.raises(ValueError, match="fault errors are for a plain class"):
+        killpoint.check(record(("read", None, None)), "register", fault_errors=["x"])
+    with pytest.raises(ValueError, match="the beginnings of errors"):
+        Linearizable(Rooms, fault_errors=[TimeoutError])
+
+
+def test_a_method_can_refuse_through_a_helper():
+    class Card:
+        def pay(self, amount):
+            self._require(amount)
+
+        def _require(self, amount):
+            if amount > 20:
+                raise Taken
+
+        def read(self):
+            return 20
+
+    paid = ("pay", 1, None)
+    assert [judge_both(Card, fail(*call, "no funds", paid)) for call in (("pay", 5), ("read", None))] == ["unknown", "valid"]
 
 
 @pytest.mark.parametrize(("place", "status"), [(1, "unknown"), (2, "valid")])
@@ -74,9 +120,9 @@ def test_a_refusal_under_another_name_passes_only_where_the_model_refuses(place,
     assert judge_both(Shelf, fail("get", place, "NotFound", PUT)) == status
 
 
-def test_a_failure_is_no_refusal_if_the_method_has_none_to_spare():
+def test_a_failure_is_no_refusal_if_the_method_has_none():
     assert judge_both(Rooms, fail("guest", 1, "Resigned", BOOK)) == "valid"
-    assert judge_both(Rooms, fail("book", (2, "bob"), "Resigned", BOOK, ("book", (1, "bob"), Taken))) == "valid"
+    assert judge_both(Rooms, fail("book", (2, "bob"), "Resigned", BOOK, ("book", (1, "bob"), Taken))) == "unknown"
 
 
 def test_a_refusal_of_a_library_casts_a_doubt_although_the_history_is_too_short_for_it():
@@ -87,7 +133,7 @@ def test_a_refusal_of_a_library_casts_a_doubt_although_the_history_is_too_short_
         def put(self, item):
             self.items.put_nowait(item)
 
-    assert [judge_both(Tray, fail("put", 2, error, PUT)) for error in ("Full", "Full 2", "Resigned")] == ["unknown", "unknown", "valid"]
+    assert [judge_both(Tray, fail("put", 2, error, PUT)) for error in ("Full", "Full 2", "Resigned")] == ["unknown"] * 3
 
 
 def test_an_exception_counts_that_only_a_repeated_call_causes():
