@@ -21,9 +21,10 @@ from importlib import import_module
 from pathlib import Path
 
 from ..errors import INTERNAL_ERROR, is_bad_input
+from ..properties._support.output_encoding import escape_unencodable
 from .arguments import BAD_INPUT, BROKEN_PIPE, INTERRUPTED, parse
 from .restart import choose_hash_seed, required_hash_seed, restart_with_hash_seed
-from .streams import abandon_output, escape_unencodable, open_closed, output_fails
+from .streams import abandon_output, open_closed, output_fails
 
 __all__ = ["main"]
 

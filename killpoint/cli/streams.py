@@ -1,4 +1,4 @@
-"""Handle standard streams that are closed, full, a broken pipe, or unable to encode some text.
+"""Handle standard streams that are closed, full or a broken pipe.
 
 If a program starts with a stream closed (`>&-`), Python sets that stream to None.  The next opened file then reuses the descriptor and
 receives the stream's output.  Closed streams are therefore reopened first.  Writing to a reopened standard output fails, as on a full disk,
@@ -15,7 +15,7 @@ import sys
 from contextlib import suppress
 from typing import IO
 
-__all__ = ["abandon_output", "escape_unencodable", "open_closed", "output_fails", "write_unbuffered"]
+__all__ = ["abandon_output", "open_closed", "output_fails", "write_unbuffered"]
 
 
 def open_closed() -> None:
@@ -27,13 +27,6 @@ def open_closed() -> None:
         sys.stdout = os.fdopen(os.open(os.devnull, os.O_RDONLY), "w", encoding="utf-8")
     if sys.stderr is None:
         sys.stderr = os.fdopen(os.open(os.devnull, os.O_WRONLY), "w", encoding="utf-8")
-
-
-def escape_unencodable() -> None:
-    """Make standard output and standard error write an escape for each character that their encoding lacks."""
-    for stream in (sys.stdout, sys.stderr):
-        if isinstance(stream, io.TextIOWrapper):
-            stream.reconfigure(errors="backslashreplace")
 
 
 def output_fails() -> bool:

@@ -15,9 +15,10 @@ from stat import S_ISDIR
 
 import trio
 
+from ..properties._support.syncing import sync_path
 from ..sim.fs.paths import decode, fail
 
-__all__ = ["RealDisk", "fsync_path"]
+__all__ = ["RealDisk"]
 
 
 class RealDisk:
@@ -93,7 +94,7 @@ class RealDisk:
 
     async def fsync(self, path: str) -> None:
         """Make a file's contents durable."""
-        await trio.to_thread.run_sync(fsync_path, await self._begin_operation("fsync", path))
+        await trio.to_thread.run_sync(sync_path, await self._begin_operation("fsync", path))
 
     async def fsync_directory(self, path: str = "") -> None:
         """Make the entries of a directory and of all its ancestors durable."""
@@ -106,7 +107,7 @@ class RealDisk:
 
     async def _sync_upwards(self, folder: Path) -> None:
         while True:
-            await trio.to_thread.run_sync(fsync_path, folder)
+            await trio.to_thread.run_sync(sync_path, folder)
             if folder == self._root:
                 return
             folder = folder.parent
@@ -148,12 +149,3 @@ class RealDisk:
 
 def _names_directory(path: str) -> bool:
     return path.rpartition("/")[2] in ("", ".", "..")
-
-
-def fsync_path(path: Path) -> None:
-    """Sync a file or a folder."""
-    descriptor = os.open(path, os.O_RDONLY)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)

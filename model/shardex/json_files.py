@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import codecs
 import gzip
 import io
 import json
@@ -76,7 +75,7 @@ class _ZstdFile(io.RawIOBase):
 
 
 def _open_text(path: Path, file: io.BufferedReader) -> io.TextIOBase:
-    """Return a file as text: decompressed, and decoded by its byte order mark if it has one."""
+    """Return a file as text: decompressed, and decoded as `json.loads` decodes bytes."""
     stream: Any = file
     magic = file.peek(4)[:4]
     if magic.startswith(b"\x1f\x8b"):
@@ -88,9 +87,7 @@ def _open_text(path: Path, file: io.BufferedReader) -> io.TextIOBase:
         raise InputError(f"{path} must be decompressed first; a numpy file also needs the suffix .npy or .npz")
     if magic.startswith((b"\x89HDF", b"PAR1", b"ARRO")):
         raise InputError(f"{path} is a binary file: save its vectors as .npy or JSON Lines")
-    marked = magic.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-    encoding = "utf-16" if marked else "utf-16-le" if magic[1:4:2] == b"\0\0" else "utf-8-sig"
-    return io.TextIOWrapper(stream, encoding)
+    return io.TextIOWrapper(stream, json.detect_encoding(magic))
 
 
 def _read_stream(path: Path, stream: io.TextIOBase) -> Iterator[tuple[str, Any]]:

@@ -10,6 +10,7 @@ import os
 from contextlib import suppress
 from pathlib import Path
 
+from ...properties._support.syncing import sync_file
 from ..wal.ordinary import try_lock
 from .errors import BusyError
 
@@ -46,7 +47,7 @@ class Lock:
     def _write_activity(self, work: str) -> None:
         words = work.encode("ascii", "replace").ljust(16) if work else bytes(16)
         os.pwrite(self._descriptor, words, 0)
-        os.fsync(self._descriptor)
+        sync_file(self._descriptor)
 
     def release(self, *, good: bool = True) -> None:
         """Release the lock.  If `good` is False, leave the activity in the file, as a crash would."""

@@ -6,7 +6,6 @@ minimal trigger, which is the shortest schedule known to expose it.
 
 from __future__ import annotations
 
-import os
 from collections.abc import Sequence
 from pathlib import Path
 from typing import ClassVar
@@ -14,7 +13,7 @@ from typing import ClassVar
 import numpy as np
 from numpy.typing import ArrayLike, NDArray
 
-from ..wal.ordinary import sync_directory
+from ...properties._support.syncing import sync_file, sync_path
 from ..wal.planted import EndsEarly, IgnoresFsyncErrors, IgnoresMark, SkipsSpareSync
 from ..wal.segmented import SegmentedLog
 from .changes import Changes
@@ -260,7 +259,7 @@ class ShardNotSynced(ShardexScenario):
                 partial = path.with_suffix(".partial")
                 partial.write_bytes(encode(rows, self._config.filter_bits))
                 partial.replace(path)
-                sync_directory(path.parent)
+                sync_path(path.parent)
 
 
 class ShardNameNotSynced(ShardexScenario):
@@ -286,7 +285,7 @@ class ShardNameNotSynced(ShardexScenario):
                 with partial.open("wb") as file:
                     file.write(encode(rows, self._config.filter_bits))
                     file.flush()
-                    os.fsync(file.fileno())
+                    sync_file(file.fileno())
                 partial.replace(path)
 
 

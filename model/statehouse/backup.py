@@ -20,7 +20,7 @@ from pathlib import Path
 from tempfile import mkdtemp
 from typing import BinaryIO
 
-from ..wal.ordinary import sync_directory
+from ...properties._support.syncing import sync_file, sync_path
 from .backup_log import OvertakenError, copy_event_log
 from .engine import import_sqlite_storage
 from .history_files import name_trim_mark
@@ -59,7 +59,7 @@ def back_up(source: Path, target: Path, *, log: Callable[[str], None], synced: b
         except BaseException:
             shutil.rmtree(folder, ignore_errors=True)
             raise
-        sync_directory(target.parent)
+        sync_path(target.parent)
     except OSError as error:
         raise DirectoryError(
             f"{source} cannot be backed up to {target}: {error}; check both paths, their rights and the free space"
@@ -152,9 +152,9 @@ def _seal(folder: Path, last: int) -> None:
         mark.write(last)
     for path in sorted(folder.rglob("*")):
         if path.is_dir():
-            sync_directory(path)
+            sync_path(path)
             continue
         path.chmod(0o600)
         with path.open("rb") as file:
-            os.fsync(file.fileno())
-    sync_directory(folder)
+            sync_file(file.fileno())
+    sync_path(folder)

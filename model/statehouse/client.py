@@ -10,7 +10,11 @@
 **Reconnecting.**  If a connection breaks or is silent for `patience` seconds, the client retries the call on a new connection.  After
 `timeout` seconds it raises `ConnectionError`.  Reads are safe to retry.  So are commits, because the daemon recognizes the transaction id.
 Writes are not retried, because the first copy might arrive after a later write to the same record.  A lost write therefore ends its
-transaction, and nothing is applied.
+transaction, and nothing is applied.  A transaction belongs to no connection, so a write after a pause replaces a stale one first.
+
+**Proxies.**  A proxy or a gRPC library may return a status although the daemon has executed the call.  Only an error with the daemon's
+trailer `statehouse-error` shows what became of a transaction.  Without it, UNAVAILABLE counts as a broken connection, and any other status
+as a lost response that is not retried.
 
 **Unknown outcomes.**  If the client cannot learn whether a commit succeeded, `commit` raises `UnknownOutcomeError`.  Call `commit` again on
 the same transaction when the daemon is back.  It returns the `commit_ts` of the first attempt, commits now, or raises `TransactionError` if
@@ -36,7 +40,7 @@ from . import messages as m
 from .apply import PATH, Change, encode_apply, encode_text
 from .grpc_address import split_address
 from .grpc_channel import Channel, LostError, encode_request_headers
-from .grpc_status import RpcError
+from .grpc_status import MESSAGE_LIMIT, RpcError, Status
 
 __all__ = [
     "ConnectionError",
@@ -202,7 +206,8 @@ class Statehouse:
                             yield ReplayEvent(event.txn_id, event.commit_ts, operations)
                             operations = []
             except RpcError as error:
-                raise StatehouseError(error.message) from error
+                self._raise_unless_transient(error, StatehouseError)
+                await attempts.back_off(error.message)
             except (LostError, OSError, trio.TooSlowError) as error:
                 await attempts.back_off("nothing came" if isinstance(error, trio.TooSlowError) else str(error))
 
@@ -221,8 +226,12 @@ class Statehouse:
 
         Raises:
             error_type: The daemon rejected the request.
-            ConnectionError: No response arrived in time.
+            ConnectionError: No response of the daemon arrived in time.
         """
+        if len(data) > MESSAGE_LIMIT:
+            raise error_type(f"the message has {len(data)} bytes, and {MESSAGE_LIMIT} are allowed")
+        while not repeat and self._idle and self._idle[-1].is_stale():
+            self._idle.pop().close()
         attempts = _RetryState(self)
         while True:
             sent = False
@@ -239,12 +248,23 @@ class Statehouse:
                     else:
                         channel.close()
             except RpcError as error:
-                raise error_type(error.message) from error
+                self._raise_unless_transient(error, error_type)
+                why = error.message
             except (LostError, OSError) as error:
                 why = str(error)
             if sent and not repeat:
                 raise ConnectionError(f"{self._url} did not answer: {why}")
             await attempts.back_off(why)
+
+    def _raise_unless_transient(self, error: RpcError, error_type: type[StatehouseError]) -> None:
+        """Raise the exception for a status, or return if the call may be retried as after a broken connection."""
+        if m.ERROR in error.fields:
+            raise error_type(error.message) from error
+        if error.status is Status.UNAVAILABLE:
+            return
+        if error_type is TransactionError:  # which would promise that the call had no effect
+            raise ConnectionError(f"the call to {self._url} ended with {error.status.name}: {error.message}") from error
+        raise error_type(error.message) from error
 
     def _request_headers(self, method: str) -> bytes:
         block = self._blocks.get(method)
@@ -425,7 +445,7 @@ class Transaction:
             raise
 
     async def commit(self) -> int:
-        """Apply all writes atomically.
+        """Apply all writes atomically.  Calling this again after a success returns the same result.
 
         Returns:
             The transaction's `commit_ts`.
@@ -434,6 +454,8 @@ class Transaction:
             TransactionError: Nothing was applied, and nothing will be.
             UnknownOutcomeError: The commit may have succeeded.  Call `commit` again to find out.
         """
+        if self.commit_ts is not None:
+            return self.commit_ts
         try:
             commit_ts = await self._commit()
         except BaseException as error:  # a cancelled commit may also have succeeded

@@ -220,10 +220,15 @@ class Engine:
         return engine
 
     def _recover(self, log: Callable[[str], None]) -> None:
+        is_new = False
         if self._lock is not None:
             self._lock.acquire()
+            is_new = not self._lock.has_store()
         recovery = self.recovery_type(self._storage, self._mark, self._snapshots, log, time.monotonic)
         self._records = recovery.run()
+        if is_new:
+            advice = "if you expected data, stop the daemon, and check STATEHOUSE_DATA_DIR or restore a backup"
+            log(f"warning: {self._directory.absolute()} had no store, so an empty one was created; {advice}")
         self._snapshot_ts = self._records.commit_ts - recovery.replayed
         self._transactions.remember_committed(self._storage.recent(REMEMBERED))
         recovery.log_repairs()

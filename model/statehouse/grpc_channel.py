@@ -1,6 +1,7 @@
 """A connection to a gRPC server that carries one call at a time.
 
-Concurrent calls use separate connections.  That way no background task has to read, and a client needs no nursery.
+Concurrent calls use separate connections.  That way no background task has to read, and a client needs no nursery.  An idle connection
+answers no ping, so the server drops it in the end.  `is_stale` finds such a connection before it is used again.
 """
 
 from __future__ import annotations
@@ -17,13 +18,16 @@ from typing import Self
 import trio
 
 from .grpc_http2 import CANCEL, Data, Event, Fields, GoAway, Http2, Reset, encode_header_block
-from .grpc_status import frame, read_message, read_status
+from .grpc_status import describe_http_response, frame, is_foreign_response, read_message, read_status
 
 __all__ = ["Channel", "LostError", "encode_request_headers"]
 
 READ = 65536
 SOON = 0.3
 """Seconds to wait for one address before trying the host's next address."""
+
+LONGEST_IDLE = 30.0
+"""Seconds after which an idle connection counts as stale.  A firewall may have dropped it without notifying either end."""
 
 ANSWER_LIMIT = 256_000_000
 """Maximum size in bytes of one response message."""
@@ -53,6 +57,7 @@ class Channel:
         self._late = False
         self._ended = True
         self._number = 0
+        self._used_at = trio.current_time()
         self._body = bytearray()
 
     @classmethod
@@ -91,9 +96,20 @@ class Channel:
             for message in await self._receive_messages():
                 yield message
 
+    def is_stale(self) -> bool:
+        """Return whether this idle connection may be closed, or be about to be.  Unread input counts, since it may be a ping or GOAWAY."""
+        if trio.current_time() - self._used_at > LONGEST_IDLE:
+            return True
+        try:
+            self._socket.recv(1, socket.MSG_PEEK)
+        except OSError as error:
+            return not isinstance(error, BlockingIOError)
+        return True
+
     def _start_request(self, block: bytes, request: bytes) -> None:
         self.good = False  # until the call completes, because it may be cancelled at any moment
         self._ended = False
+        self._used_at = trio.current_time()
         self._body = bytearray()
         self._number = self._http.send_request(block, frame(request))
 
@@ -123,6 +139,8 @@ class Channel:
                     raise error
                 if self._body:
                     raise LostError("the response ends within a message")
+            elif type(event) is Fields and is_foreign_response(event.fields):
+                raise describe_http_response(event.fields)
         if self._http.over and not self._ended:
             raise LostError(f"the server violated the HTTP/2 protocol: {self._http.over}")
         return messages

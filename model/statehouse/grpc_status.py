@@ -9,7 +9,8 @@ from types import MappingProxyType
 from urllib.parse import unquote_to_bytes
 
 __all__ = ["MESSAGE_LIMIT", "RESPONSE_LIMIT", "RpcError", "Status"]
-__all__ += ["build_trailers", "format_grpc_timeout", "frame", "read_message", "read_status", "read_timeout"]
+__all__ += ["build_trailers", "describe_http_response", "format_grpc_timeout", "frame", "is_foreign_response"]
+__all__ += ["read_message", "read_status", "read_timeout"]
 
 RESPONSE_LIMIT = 4 * 2**20
 """Bytes of the largest message that gRPC clients accept by default.  The public Statehouse client cannot raise this limit."""
@@ -67,16 +68,44 @@ def build_trailers(error: RpcError) -> list[tuple[bytes, bytes]]:
     return [(b"grpc-status", b"%d" % error.status), (b"grpc-message", message), *own]
 
 
+_HTTP_STATUSES = {
+    b"400": Status.INTERNAL,
+    b"401": Status.UNAUTHENTICATED,
+    b"403": Status.PERMISSION_DENIED,
+    b"404": Status.UNIMPLEMENTED,
+    b"429": Status.UNAVAILABLE,
+    b"502": Status.UNAVAILABLE,
+    b"503": Status.UNAVAILABLE,
+    b"504": Status.UNAVAILABLE,
+}
+"""The status of a response that has only an HTTP status, from gRPC's `http-grpc-status-mapping.md`.  Any other is UNKNOWN."""
+
+
 def read_status(fields: Mapping[bytes, bytes]) -> RpcError | None:
     """Return the error in a call's trailers, or None if the status is OK."""
     code = fields.get(b"grpc-status", b"")
     if code == b"0":
         return None
+    if not code:
+        return describe_http_response(fields)
     status = Status(int(code)) if code.isdigit() and int(code) in Status._value2member_map_ else Status.UNKNOWN
     message = unquote_to_bytes(fields.get(b"grpc-message", b"")).decode("utf-8", "replace")
-    if not code:
-        message = f"the response has no gRPC status, only HTTP status {fields.get(b':status', b'?').decode('latin-1')}"
     return RpcError(status, message, {name.decode("latin-1"): value.decode("latin-1") for name, value in fields.items()})
+
+
+def describe_http_response(fields: Mapping[bytes, bytes]) -> RpcError:
+    """Return the error for a response that is not gRPC's, such as the error page of a proxy."""
+    code = fields.get(b":status", b"?")
+    message = f"the response has no gRPC status, only HTTP status {code.decode('latin-1')}"
+    return RpcError(_HTTP_STATUSES.get(code, Status.UNKNOWN), message)
+
+
+def is_foreign_response(fields: Mapping[bytes, bytes]) -> bool:
+    """Return whether the headers of a response announce a body that is not gRPC messages.  An interim response has no body."""
+    code = fields.get(b":status", b"")
+    if code.startswith(b"1"):
+        return False
+    return code != b"200" or not fields.get(b"content-type", b"").startswith(b"application/grpc")
 
 
 # -- deadlines ----------------------------------------------------------------------------------------

@@ -19,6 +19,7 @@ from contextlib import suppress
 from pathlib import Path
 from zlib import crc32
 
+from ...properties._support.syncing import sync_file
 from ..wal.ordinary import make_directory, read_file, try_lock
 from ..wal.reading import find_segments
 from .records import Records
@@ -97,6 +98,10 @@ class DirectoryLock:
             os.close(self._descriptor)
             self._descriptor = -1
 
+    def has_store(self) -> bool:
+        """Return whether the directory has a file of its kind of storage."""
+        return any((self._directory / name).exists() for name in STORES[self._kind])
+
     def _check_directory_kind(self) -> None:
         """Refuse a directory of another program, or of another kind of storage."""
         names = sorted(path.name for path in self._directory.iterdir())
@@ -166,7 +171,7 @@ class CommitMark:
         """Sync and close the file."""
         if self._descriptor >= 0:
             with suppress(OSError):
-                os.fsync(self._descriptor)
+                sync_file(self._descriptor)
             os.close(self._descriptor)
             self._descriptor = -1
 

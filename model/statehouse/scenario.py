@@ -161,7 +161,8 @@ def daemon(engine_type: type[SimulatedEngine], service_type: type[Service] = Ser
         told = engine_type.reporting_to(host)
 
         def log(line: str) -> None:
-            host.observe(log=line)
+            if not line.startswith("warning:"):  # every run begins without a store
+                host.observe(log=line)
 
         def observe_idle(_: str) -> None:
             host.observe(phase="idle")

@@ -28,7 +28,8 @@ from zlib import crc32
 
 import msgspec
 
-from ..wal.ordinary import make_directory, read_file, replace_file_atomically, sync_directory
+from ...properties._support.syncing import sync_path
+from ..wal.ordinary import make_directory, read_file, replace_file_atomically
 from .records import Cell, RecordKey, Records
 from .snapshot_parts import decode_members, split_members
 from .storage import is_shortage
@@ -301,7 +302,7 @@ class Snapshots:
             return 0
         if latest[1] != self._checked and self._find_damage(latest[1]):
             return 0
-        sync_directory(self._directory)  # after a process kill, a name may be only in the page cache
+        sync_path(self._directory)  # after a process kill, a name may be only in the page cache
         return latest[1]
 
 

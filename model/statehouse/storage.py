@@ -14,7 +14,8 @@ from pathlib import Path
 from threading import Lock
 from typing import Protocol
 
-from ..wal.ordinary import sync_directory, write_at
+from ...properties._support.syncing import sync_file, sync_path
+from ..wal.ordinary import write_at
 from .records import Agent, Operation, RecordKey, Transaction
 
 MARK = "committed"
@@ -88,10 +89,10 @@ def probe_directory(directory: Path, size: int) -> None:
         path.unlink()  # first, so that a kill frees the space
         for offset in range(0, size, 2**16):
             write_at(descriptor, bytes(2**16), offset)
-        os.fsync(descriptor)
+        sync_file(descriptor)
     finally:
         os.close(descriptor)
-    sync_directory(directory)
+    sync_path(directory)
 
 
 def check_committed(path: Path, last: int, committed: int) -> None:

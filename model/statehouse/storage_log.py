@@ -21,8 +21,9 @@ from contextlib import suppress
 from itertools import islice
 from pathlib import Path
 
+from ...properties._support.syncing import sync_path
 from ..wal import EndMark, SegmentedLog, WalCorruptionError
-from ..wal.ordinary import make_directory, read_file, replace_file_atomically, sync_directory
+from ..wal.ordinary import make_directory, read_file, replace_file_atomically
 from ..wal.reading import find_segments
 from .events import Archive, LargeArchive, decode_transactions, encode_archive, pack
 from .history_files import Span, list_history, name_archive, name_trim_mark, select_archives
@@ -102,7 +103,7 @@ class EventLog:
             raise DamageError(f"{error}; {ADVICE}") from error
         self._view = (archives, self._view[1])
         if end:
-            sync_directory(self._history)  # after a process kill, the newest archive's name may be only in the page cache
+            sync_path(self._history)  # after a process kill, the newest archive's name may be only in the page cache
         for name in files.unfinished:
             with suppress(OSError):  # a leftover only wastes space
                 (self._history / name).unlink()
@@ -203,7 +204,7 @@ class EventLog:
             for start in range(0, len(old.transactions), PORTION):
                 log.append([pack(transaction) for transaction in old.transactions[start : start + PORTION]])
         path.unlink()
-        sync_directory(path.parent)
+        sync_path(path.parent)
         self.repairs += [old.repair] if old.repair else []
 
     # ---- committing

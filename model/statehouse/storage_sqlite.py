@@ -28,8 +28,8 @@ from zlib import crc32
 
 import apsw
 
+from ...properties._support.syncing import sync_file, sync_path
 from ...sqlite import connect
-from ..wal.ordinary import sync_directory
 from .events import decode_operations, pack
 from .records import Agent, Operation, RecordKey, Transaction
 from .storage import BATCH_BYTES, DamageError, UnknownOutcomeError, check_committed, check_retained, find_write, probe_directory
@@ -78,6 +78,7 @@ class SqliteStorage:
             database.config(apsw.SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1)
             self._check_database(database)
             database.set_busy_timeout(5000)
+            database.execute("pragma fullfsync = on")  # what `sync_file` does on macOS
             database.execute("pragma journal_mode = wal")
             database.execute(f"pragma synchronous = {'full' if self._synced else 'normal'}")
             if not database.pragma("user_version"):
@@ -105,13 +106,13 @@ class SqliteStorage:
             place = 0
             while part := os.pread(wal, 2**20, place):
                 place += os.pwrite(wal, part, place)
-            os.fsync(wal)
+            sync_file(wal)
 
     def _sync_wal(self) -> None:
         """Sync the WAL and its directory entry.  SQLite syncs the entry only once, at creation, even if that sync fails."""
         with self._wal() as wal:
-            os.fsync(wal)
-        sync_directory(self._path.parent)
+            sync_file(wal)
+        sync_path(self._path.parent)
 
     @contextmanager
     def _wal(self) -> Iterator[int]:

@@ -20,7 +20,8 @@ from pathlib import Path
 from typing import NamedTuple
 from zlib import crc32
 
-from .ordinary import read_file, sync_data, sync_directory, write_at
+from ...properties._support.syncing import sync_file, sync_path
+from .ordinary import read_file, write_at
 from .report import DamageError
 
 __all__ = ["EndMark", "LogEnd"]
@@ -95,9 +96,9 @@ class EndMark:
             if opening:
                 self._descriptor = os.open(self.path, os.O_RDWR | os.O_CREAT, 0o600)
             write_at(self._descriptor, end.encode(), 0)
-            sync_data(self._descriptor)
+            sync_file(self._descriptor, data_only=True)
             if opening:
-                sync_directory(self.path.parent)
+                sync_path(self.path.parent)
         except OSError:
             self.close()
             raise
@@ -128,7 +129,7 @@ class EndMark:
         if self._updated and self._descriptor >= 0:
             self._updated = False
             with suppress(OSError):
-                sync_data(self._descriptor)
+                sync_file(self._descriptor, data_only=True)
 
     def close(self) -> None:
         """Close the file."""

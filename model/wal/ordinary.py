@@ -1,4 +1,4 @@
-"""File helpers built on `os`: read a whole file, replace one atomically, and sync directories.
+"""File helpers built on `os`: read a whole file, replace one atomically, and create directories durably.
 
 All functions block.
 """
@@ -10,6 +10,8 @@ import os
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from pathlib import Path
+
+from ...properties._support.syncing import sync_file, sync_path
 
 try:
     import fcntl
@@ -24,8 +26,6 @@ __all__ = [
     "make_directory",
     "read_file",
     "replace_file_atomically",
-    "sync_data",
-    "sync_directory",
     "try_lock",
     "write_at",
 ]
@@ -48,20 +48,6 @@ def try_lock(descriptor: int) -> bool:
     return True
 
 
-def sync_data(descriptor: int) -> None:
-    """Make the content of a file durable.  macOS has no `fdatasync`."""
-    getattr(os, "fdatasync", os.fsync)(descriptor)
-
-
-def sync_directory(path: Path) -> None:
-    """Call fsync on a directory, which makes its entries durable."""
-    descriptor = os.open(path, os.O_RDONLY)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)
-
-
 def make_directory(path: Path) -> None:
     """Create a directory and its missing parents, and make their names durable.
 
@@ -70,14 +56,14 @@ def make_directory(path: Path) -> None:
     path = path.absolute()
     if path.is_dir():
         try:
-            sync_directory(path.parent)
+            sync_path(path.parent)
         except OSError as error:  # this program cannot have created anything in an unreadable or read-only parent
             if not isinstance(error, PermissionError) and error.errno not in (errno.EROFS, errno.EINVAL):
                 raise
         return
     make_directory(path.parent)
     path.mkdir(exist_ok=True)
-    sync_directory(path.parent)
+    sync_path(path.parent)
 
 
 def read_file(path: Path) -> bytes:
@@ -114,7 +100,7 @@ def replace_file_atomically(path: Path, data: bytes | Iterable[bytes]) -> None:
         for part in parts:
             write_at(descriptor, part, offset)
             offset += len(part)
-        os.fsync(descriptor)
+        sync_file(descriptor)
         partial.replace(path)
     except OSError:
         with suppress(OSError):  # the next call overwrites a leftover
@@ -122,7 +108,7 @@ def replace_file_atomically(path: Path, data: bytes | Iterable[bytes]) -> None:
         raise
     finally:
         os.close(descriptor)
-    sync_directory(path.parent)
+    sync_path(path.parent)
 
 
 def write_at(descriptor: int, data: bytes | memoryview, offset: int) -> None:
@@ -167,7 +153,7 @@ class Directory:
 
     def sync(self, name: str) -> None:
         """Make the content of a file durable."""
-        sync_data(self._get_descriptor(name))
+        sync_file(self._get_descriptor(name), data_only=True)
 
     def rename(self, name: str, new: str) -> None:
         """Rename a file."""
@@ -182,7 +168,7 @@ class Directory:
 
     def sync_names(self) -> None:
         """Make the directory's entries durable."""
-        sync_directory(self._path)
+        sync_path(self._path)
 
     def close_file(self, name: str) -> None:
         """Close a file if it is open.  A later write reopens it."""

@@ -11,6 +11,8 @@ import os
 from collections.abc import Iterable
 from pathlib import Path
 
+from .syncing import sync_file
+
 __all__ = ["write_atomically"]
 
 # A path in these folders may refer to a file that the caller has open and is still writing.
@@ -36,7 +38,7 @@ def write_atomically(path: str | Path, parts: Iterable[bytes], *, sync: bool = T
             file.writelines(parts)
             if sync:
                 file.flush()
-                os.fsync(file.fileno())
+                sync_file(file.fileno())
         temporary.replace(target)
     except OSError as error:
         if error.errno and error.filename is None:  # a failed write does not name its file

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 from collections.abc import Mapping
 from contextlib import suppress
@@ -13,6 +12,7 @@ from typing import Self
 from msgspec.structs import replace
 
 from ...properties._support.atomic_write import write_atomically
+from ...properties._support.syncing import sync_path
 from ...report.formatting import clean
 from ...report.run_secrets import note_run_secrets
 from ...sim import codec
@@ -148,8 +148,4 @@ def write_failure(path: Path, record: Record, scenario: type[Scenario], notes: M
     assert record.failure is not None, "only a failing run is worth keeping"
     write_atomically(path, [encode_run(record, scenario, {**notes, **note_inputs(record, scenario)}, path).encode()])
     with suppress(OSError):  # some file systems cannot sync folders
-        folder = os.open(path.parent, os.O_RDONLY)
-        try:
-            os.fsync(folder)
-        finally:
-            os.close(folder)
+        sync_path(path.parent)

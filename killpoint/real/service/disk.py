@@ -14,7 +14,8 @@ from pathlib import Path
 import msgspec
 import trio
 
-from ..disk import RealDisk, fsync_path
+from ...properties._support.syncing import sync_path, sync_tree
+from ..disk import RealDisk
 from .status_log import StatusLog
 
 __all__ = ["MARKS", "FreshDisk", "LargeDisk", "ServiceDisk"]
@@ -38,9 +39,9 @@ class LargeDisk(RealDisk):
 
     async def _sync_upwards(self, folder: Path) -> None:
         """Make a directory's entries durable.  Sync its own entry and its ancestors' only the first time."""
-        await trio.to_thread.run_sync(fsync_path, folder)
+        await trio.to_thread.run_sync(sync_path, folder)
         while folder != self._root and folder not in self._named:
-            await trio.to_thread.run_sync(fsync_path, folder.parent)
+            await trio.to_thread.run_sync(sync_path, folder.parent)
             self._named.add(folder)  # only after the sync, because other tasks rely on it
             folder = folder.parent
 
@@ -64,7 +65,7 @@ class FreshDisk(LargeDisk):
 
     def finish(self) -> None:
         """Make all writes durable."""
-        os.sync()
+        sync_tree(self._root)
 
 
 class ServiceDisk(LargeDisk):

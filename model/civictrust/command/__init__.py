@@ -15,6 +15,7 @@ from collections.abc import Sequence
 from importlib import import_module
 from importlib.util import find_spec
 
+from ....properties._support.output_encoding import escape_unencodable
 from .arguments import BAD_INPUT, FAILED, INTERRUPTED, PREFIX, UNKNOWN, parse
 
 __all__ = ["main"]
@@ -22,6 +23,7 @@ __all__ = ["main"]
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run one subcommand and return its exit code."""
+    escape_unencodable()
     try:
         options = parse(arguments)
     except SystemExit as ended:  # argparse: help was shown, or the usage was wrong

@@ -234,10 +234,9 @@ def _add_key_option(command: argparse.ArgumentParser) -> None:
 
 def _parse_text(text: str) -> str:
     try:
-        text.encode()
-    except UnicodeEncodeError:
+        return text.encode(errors="surrogateescape").decode()  # An ASCII locale leaves the bytes of other characters undecoded.
+    except UnicodeError:
         raise argparse.ArgumentTypeError(f"{text!r} is not valid UTF-8") from None
-    return text
 
 
 def _parse_integer(text: str) -> int:

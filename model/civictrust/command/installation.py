@@ -29,6 +29,7 @@ from typing import TypeVar
 import msgspec
 
 from ....properties._support.atomic_write import write_atomically
+from ....properties._support.syncing import sync_path
 from ....real.service.protocol import Address
 from ..keys import KeyRing
 from .errors import BadInputError
@@ -218,11 +219,7 @@ def write(path: Path, content: Cluster | Node | Operator | Revocations | Secrets
         write_atomically(path, [msgspec.json.format(msgspec.json.encode(whole), indent=2), b"\n"])
     finally:
         os.umask(usual)
-    folder = os.open(path.resolve().parent, os.O_RDONLY)
-    try:
-        os.fsync(folder)  # A power loss must not bring back replaced secrets.
-    finally:
-        os.close(folder)
+    sync_path(path.resolve().parent)  # A power loss must not bring back replaced secrets.
 
 
 def read(path: Path, kind: type[Kind]) -> Kind:

@@ -21,6 +21,7 @@ from tempfile import TemporaryDirectory
 import msgspec
 import trio
 
+from ....properties._support.syncing import sync_path
 from ....real.service import background
 from ....real.service.clock import format_utc_time, now
 from ....real.service.disk import MARKS, FreshDisk
@@ -273,4 +274,5 @@ def _create_data(folder: Path, epoch: int = 0) -> Iterator[FreshDisk]:
         disk.finish()
         (folder / MARKS).unlink(missing_ok=True)  # It holds the sizes of the logs that this disk replaces.
         draft.rename(data)  # This fails unless the target is empty.
-    disk.finish()
+    sync_path(folder)
+    sync_path(data.parent)

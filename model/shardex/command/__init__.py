@@ -11,6 +11,7 @@ import os
 import sys
 from collections.abc import Sequence
 
+from ....properties._support.output_encoding import escape_unencodable
 from ..names import escape
 from .arguments import BAD_INPUT, INTERRUPTED, parse
 
@@ -19,6 +20,7 @@ __all__ = ["main"]
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run one command and return its exit code."""
+    escape_unencodable()
     try:
         options = parse(arguments)
     except SystemExit as ended:  # argparse: help was shown, or the usage was wrong

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import codecs
 import json
 import sys
 from argparse import Namespace
@@ -16,8 +17,10 @@ __all__ = ["progress_bars", "show"]
 
 def show(options: Namespace, document: Mapping[str, object], text: str) -> None:
     """Print `document` as JSON if `--json` was given, and `text` otherwise."""
-    if options.json:  # JSON escapes only the first 32 control characters by itself
-        text = "\n".join(map(escape, json.dumps(document, indent=2, ensure_ascii=False).split("\n")))
+    if options.json:
+        is_utf8 = codecs.lookup(sys.stdout.encoding or "utf-8").name == "utf-8"  # otherwise the stream would write escapes that JSON lacks
+        lines = json.dumps(document, indent=2, ensure_ascii=not is_utf8).split("\n")
+        text = "\n".join(map(escape, lines))  # JSON escapes only the first 32 control characters by itself
     print(text)  # noqa: T201  # the command's output
 
 

@@ -28,7 +28,7 @@ LINES = "".join(f"{json.dumps(one)}\n" for one in OBJECTS)
     [
         LINES.encode(),
         LINES.encode("utf-8-sig"),
-        LINES.encode("utf-16"),
+        *(LINES.encode(f"utf-{bits}{order}") for bits in (16, 32) for order in ("", "-le", "-be")),
         LINES.replace("\n", "\r\n").encode(),
         f"\n\n{LINES}\n  \n".encode(),
         LINES.rstrip().encode(),

@@ -13,6 +13,7 @@ from hypothesis import strategies as st
 from killpoint.model.statehouse import messages as m
 from killpoint.model.statehouse.apply import Change, decode_apply, encode_apply, encode_text
 from killpoint.model.statehouse.records import decode_value
+from killpoint.model.statehouse.values import MOST
 
 jsons = st.recursive(
     st.none() | st.booleans() | st.integers() | st.floats() | st.text(max_size=8),
@@ -52,7 +53,7 @@ REFUSED = {
     "half a character": ({"x": "\ud800"}, "not a string"),
     "a list instead of an object": ([1], "pass a dictionary"),
     "lists in lists": ({"x": json.loads("[" * 60 + "]" * 60)}, "nested too deeply"),
-    "too many values": ({"x": [0] * (m.MOST + 1)}, f"more than {m.MOST} values"),
+    "too many values": ({"x": [0] * (MOST + 1)}, f"more than {MOST} values"),
 }
 
 
@@ -70,7 +71,7 @@ TEXTS = {
     "a number beyond all doubles": (b'{"x":1e999}', "out of range"),
     "lists in lists": (b'{"x":' + b"[" * 60 + b"]" * 60 + b"}", "nested too deeply"),
     "lists in lists without end": (b'{"x":' + b"[" * 100_000, "recursion|Stack overflow"),
-    "too many values": (b'{"x":[' + b"0," * m.MOST + b"0]}", f"more than {m.MOST} values"),
+    "too many values": (b'{"x":[' + b"0," * MOST + b"0]}", f"more than {MOST} values"),
 }
 
 

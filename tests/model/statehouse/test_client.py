@@ -74,10 +74,9 @@ def test_daemon_errors_keep_their_messages() -> None:
         with pytest.raises(TransactionError, match="expired"):
             await late.commit()
         done = statehouse.begin_transaction()
-        await done.commit()
-        for act in (done.commit, done.abort):
-            with pytest.raises(TransactionError, match="committed"):
-                await act()
+        assert await done.commit() == await done.commit() == 1
+        with pytest.raises(TransactionError, match="committed"):
+            await done.abort()
         with pytest.raises(StatehouseError, match="not JSON"):
             await statehouse.begin_transaction().write("a", "k", {"x": object()})
 

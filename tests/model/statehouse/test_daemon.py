@@ -48,6 +48,7 @@ def test_it_logs_its_phases_and_stops_cleanly_on_sigterm(tmp_path: Path) -> None
         "storage opened",
         "no snapshot",
         "events replayed",
+        "warning",
         "ready",
         "listening on 127.0.0.1",
         "SIGTERM",

@@ -11,7 +11,8 @@ from killpoint.model.statehouse.old_log import BLOCK, OldLog
 from killpoint.model.statehouse.records import Operation, Transaction
 from killpoint.model.statehouse.storage import DamageError
 from killpoint.model.statehouse.storage_log import EventLog
-from killpoint.model.wal.ordinary import replace_file_atomically, sync_directory
+from killpoint.model.wal.ordinary import replace_file_atomically
+from killpoint.properties._support.syncing import sync_path
 from killpoint.sim.injecting.targeting import ArmedFault
 from killpoint.sim.world import World
 
@@ -40,7 +41,7 @@ def make(directory):
     (directory / "history").mkdir(parents=True)
     replace_file_atomically(directory / "history" / "0000000000000001-0000000000000003.events", ARCHIVE)
     replace_file_atomically(directory / "events.wal", LOG.ljust(BLOCK, b"\0"))
-    sync_directory(directory.parent)
+    sync_path(directory.parent)
 
 
 def events(directory, committed=6, more=()):

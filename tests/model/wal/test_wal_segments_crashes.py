@@ -93,7 +93,7 @@ def test_a_log_that_is_truncated_before_the_snapshot_is_durable_loses_records():
 
 
 def test_a_segment_whose_name_is_not_made_durable_is_lost(monkeypatch):
-    monkeypatch.setattr(ordinary, "sync_directory", lambda _: None)
+    monkeypatch.setattr(ordinary, "sync_path", lambda _: None)
     with pytest.raises(Violation):
         crash_everywhere()
 
