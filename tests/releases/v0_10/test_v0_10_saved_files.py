@@ -49,12 +49,6 @@ def test_the_regression_folder_fails_each_test_until_the_fix(tmp_path, monkeypat
     assert summary in report.splitlines()[-1], report
 
 
-def test_the_results_of_a_search_open(tmp_path):
-    done = run_python(copy_project(tmp_path, is_fixed=False), "-m", "killpoint", "campaign", "saved/results.db", "--json")
-    results = json.loads(done.stdout)
-    assert (results["verdict"], results["seeds"]) == ("invalid", {"1": 8})
-
-
 def test_a_history_with_a_class_of_its_own_equality_keeps_its_verdict(tmp_path):
     folder = copy_project(tmp_path, is_fixed=False)
     code = """

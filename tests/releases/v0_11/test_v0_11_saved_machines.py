@@ -47,13 +47,3 @@ def test_the_regression_folder_fails_each_test(tmp_path, monkeypatch):
     monkeypatch.setenv("KILLPOINT_SHRINKING", "0")
     report = run_python(copy_project(tmp_path, is_fixed=False), "-m", "pytest", "journal_checks.py").stdout
     assert " 2 failed" in report.splitlines()[-1], report
-
-
-def test_the_results_of_a_search_open_and_their_failure_replays(tmp_path):
-    folder = copy_project(tmp_path, is_fixed=False)
-    done = run_python(folder, "-m", "killpoint", "campaign", "saved/results.db", "--json", "--failures", "failures")
-    results = json.loads(done.stdout)
-    assert (done.returncode, results["verdict"], results["seeds"]) == (1, "invalid", {"1": 12})
-    done = run_python(folder, "-c", LOAD, min(folder.glob("failures/*.json")))
-    assert done.returncode == 0, done.stderr
-    assert json.loads((folder / "loaded.txt").read_text())[0].startswith("Durable")

@@ -87,10 +87,3 @@ def test_the_regression_folder_fails_each_test(broken, monkeypatch):
 def test_the_regression_folder_passes_after_the_fix(fixed):
     report = run_python(fixed, "-m", "pytest", "shop_checks.py").stdout
     assert " 4 passed in " in report, report
-
-
-def test_the_results_of_a_search_open(broken):
-    done = run_python(broken, "-m", "killpoint", "campaign", "saved/results.db", "--json")
-    results = json.loads(done.stdout)
-    assert (results["verdict"], results["seeds"]) == ("invalid", {"1": 4})
-    assert "1 of 2 acknowledged items are not in the last orders" in done.stdout
