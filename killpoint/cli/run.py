@@ -94,7 +94,7 @@ def _select_schedule(options: Namespace) -> tuple[type[Scenario], Schedule]:
 def _run_on_processes(options: Namespace, scenario: type[Scenario], schedule: Schedule) -> tuple[Record, bool]:
     folder: Path = options.real
     last = find_last_time(schedule.actions)
-    length = max(last + 1.0, schedule.calm_at, scenario._kp_duration() or 0.0) + scenario.calm
+    length = max(last + 1.0, schedule.calm_at, scenario.run_for or 0.0) + scenario.calm
     pulse = ProgressLog(quiet=options.json)
     interrupt = Interruptible()
     with interrupt, progress_bar(quiet=options.json) as progress:

@@ -256,7 +256,7 @@ class Calibration:
             return None
         if (declared := read_jobs(scenario)) is not None:
             return declared
-        if not scenario._kp_draws_calls() and scenario._kp_duration() is None:  # all its programs are meant to return
+        if not scenario._kp_draws_calls() and scenario.run_for is None:  # all its programs are meant to return
             return ()
         return self._recall("jobs", tuple[str, ...], partial(_measure_jobs, scenario))
 
@@ -454,7 +454,7 @@ def _try_release(session: Session, version: str) -> None:
     world.run_until(lambda: world.event_log.work >= last_work, within=_JOB_SECONDS)
     if world.membership.find_jobs(version):
         session.apply(Inject(world.now, RollingRestart(version=version)))
-        await_release(world, max(session.scenario._kp_declared_deadline() or 0.0, _RELEASE_SECONDS))
+        await_release(world, max(session.scenario.recovery_time or 0.0, _RELEASE_SECONDS))
 
 
 def log_uniform(random: Random, least: float, most: float) -> float:
@@ -533,7 +533,7 @@ def _call_in_turn(session: Session, calls: Sequence[Call], trace: _BoundedTrace)
 
 def _choose_opening_work(scenario: type[Scenario]) -> float:
     """Return the work limit that needs no measurement.  There is none if the run would last as long without its actions."""
-    if scenario._kp_draws_calls() and scenario._kp_duration() is None:
+    if scenario._kp_draws_calls() and scenario.run_for is None:
         return choose_most_work(scenario)
     return inf
 

@@ -384,7 +384,7 @@ def apply_nemesis(ctx: Context, nemesis: Nemesis) -> Schedule:
 
 def _fit_to_run(ctx: Context, drawn: tuple[Action, ...]) -> tuple[Action, ...]:
     """Return the actions within the time for which the scenario runs, and record in the header how the run ends."""
-    seconds = ctx.scenario.mutant(ctx.header.mutant)._kp_duration()
+    seconds = ctx.scenario.mutant(ctx.header.mutant).run_for
     if seconds is None and ctx.has_calls:
         return drawn
     actions = drop_placeholders(drawn)

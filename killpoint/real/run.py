@@ -117,7 +117,7 @@ def run_for_real(
     problem = first_scenario_problem(kind)
     if problem is not None:
         raise ScenarioError(problem)
-    if kind.shared_localhost is True:
+    if kind.shared_localhost:
         raise ScenarioError(f"{kind.label()} does not support real runs: `shared_localhost` works only in the simulator")
     if read_start(kind) is not None or schedule.wall_clock_start is not None:
         raise ScenarioError(f"{kind.label()} does not support real runs: `wall_clock_start` works only in the simulator")
@@ -210,7 +210,7 @@ class _RealRun:
         self.missed = dict.fromkeys(range(len(schedule.actions)), ENDED)
         self.clients = list_clients(kind, schedule)
         self.unfinished: list[str] = []
-        self._release_seconds = self.kind._kp_declared_deadline() or BOOT_TIMEOUT
+        self._release_seconds = self.kind.recovery_time or BOOT_TIMEOUT
         self.survived: bool | None = None
         """Whether the system tolerates its lasting damage.  None until all faults have ended."""
         names = [*self.scenario.hosts, *self.clients, *self.scenario.outsiders, *self.scenario.spares, *kind._kp_set_ups]
@@ -360,7 +360,7 @@ class _RealRun:
                 self._inject_fault(number, action)
             else:
                 self._arm_fault(number, action)
-        await self._sleep_until(max(self.world.now + LINGER, self.schedule.calm_at, self.kind._kp_duration() or 0.0))
+        await self._sleep_until(max(self.world.now + LINGER, self.schedule.calm_at, self.kind.run_for or 0.0))
 
     def _admit(self, calls: LoadCalls, number: int) -> Action:
         """Return an action without the `unique` values that loads have taken, and keep it in the schedule."""

@@ -6,7 +6,7 @@ them with this one type, so that a grave doubt does not look like a harmless one
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterator
+from collections.abc import Container, Iterable, Iterator
 from difflib import get_close_matches
 from enum import StrEnum
 
@@ -40,8 +40,6 @@ CODES = (
 )
 """The code of every doubt.  docs/reference/verdicts.md explains each."""
 
-_RETIRED = {"stuck-clients": "stuck-operation", "availability-unconfirmed": "recovery-unconfirmed"}
-"""The codes that others have absorbed.  Users store codes, so `waive` takes these for their successors."""
 
 _KINDS = {"never-decided": "undecided", "write-never-ok": "operation-never-ok"}
 """The codes that are graver forms of others."""
@@ -115,17 +113,16 @@ class Doubt(msgspec.Struct, frozen=True, omit_defaults=True):
         return f"{self.severity} [{self.code}]: {self.text}"
 
 
-def list_waived(setting: object) -> list[str]:
-    """Return the codes in a scenario's `waive`, sorted.  An older scenario may have a member of its own with that name, which has none."""
-    if isinstance(setting, str):
-        return [_RETIRED.get(setting, setting)]
-    if isinstance(setting, list | tuple | set | frozenset):
-        return sorted(_RETIRED.get(code, code) for code in setting if isinstance(code, str))
-    return []
+def list_waived(setting: str | Iterable[str]) -> list[str]:
+    """Return the codes in a scenario's `waive`, sorted."""
+    return [setting] if isinstance(setting, str) else sorted(setting)
 
 
 def check_waiver(setting: object) -> Iterator[str]:
-    """Yield a message for each unknown code in a scenario's `waive`."""
+    """Yield a message if a scenario's `waive` is not a list of known codes."""
+    if not isinstance(setting, str | list | tuple | set | frozenset) or not all(isinstance(code, str) for code in setting):
+        yield f"`waive` is a list of codes, and not {setting!r}"
+        return
     for code in list_waived(setting):
         if code.partition(":")[0] in CODES:
             continue

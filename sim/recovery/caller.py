@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import cached_property, partial
 from math import ceil, inf
-from typing import NamedTuple, Protocol
+from typing import NamedTuple
 
 from ...properties.history import FAIL, INFO, OK, Complete, Event, Invoke, Outcome, Value, is_refusal, render
 from ...properties.values.parts import identify
@@ -88,24 +88,14 @@ class Result(NamedTuple):
         return self.outcome is OK
 
 
-class _Status(Protocol):
-    @property
-    def stopped(self) -> bool: ...
-
-    def list_idle(self) -> list[str]: ...
-
-
 class Caller:
     """Calls the operations of one run.  `list_used` returns actions among which is the highest `unique` value so far."""
 
-    def __init__(
-        self, world: World, clients: Clients, status: _Status, list_used: Callable[[], Sequence[Action]], options: RunOptions = FULL
-    ) -> None:
+    def __init__(self, world: World, clients: Clients, list_used: Callable[[], Sequence[Action]], options: RunOptions = FULL) -> None:
         self.world = world
         self.options = options
         self.clients = clients
         self.operations = clients.operations
-        self.status = status
         self._list_used = list_used
         self._reserved: Sequence[Action] = ()
         self.keeps_stacks_from = inf
@@ -148,7 +138,7 @@ class Caller:
 
     def start(self, probe: Probe) -> bool:
         """Start a call.  Return False if its client is not idle, or the run has stopped."""
-        if self.status.stopped:
+        if self.world.stopped:
             return False
         arguments = probe.arguments if probe.is_exact else self.renew(probe).arguments
         if not self.clients.call(Call(self.world.now, probe.client, probe.operation, arguments)):

@@ -99,7 +99,7 @@ def judge_recovery(run: EndedRun, record: Record) -> Record:
 
 def may_hang(run: EndedRun) -> bool:
     """Return True if the run has to continue after the verdicts, for the check `NoHang`."""
-    if run.caller.status.stopped or not run.has_properties:
+    if run.caller.world.stopped or not run.has_properties:
         return False
     return _waive_probes(run) is None or any(spec.must_end for spec in run.caller.operations.values())
 
@@ -202,7 +202,7 @@ def _find_stall(run: EndedRun, plan: Plan, is_owed: bool) -> Finding:
     with run.replay_plan(plan) as (other, spacer):
         if not spacer.is_tolerated or other.phase.promise is Recovery.IMPOSSIBLE:
             return skip("the rerun owes no recovery either")
-        if spacer.is_hurried or other.caller.status.stopped:
+        if spacer.is_hurried or other.caller.world.stopped:
             return UNFINISHED
         terms = other.phase.state_terms()._replace(is_owed=is_owed)
         check = _begin_check(other, other.make_record(), terms)

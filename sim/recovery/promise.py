@@ -122,7 +122,7 @@ def doubt_outage(problem: str) -> Doubt:
 
 def find_deadline(scenario: Scenario | type[Scenario], longest_outage: float) -> float:
     """Return the virtual seconds within which the system must recover."""
-    return scenario._kp_declared_deadline() or DEFAULT_DEADLINE + _BACK_OFF * round(longest_outage)
+    return scenario.recovery_time or DEFAULT_DEADLINE + _BACK_OFF * round(longest_outage)
 
 
 def measure_longest_outage(strikes: Iterable[Strike], now: float) -> float:

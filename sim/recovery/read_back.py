@@ -154,17 +154,17 @@ def read_keys_back(caller: Caller, calm: float, *, expects_all: bool) -> Unread:
     readers = list_read_back(caller.operations)
     if not readers:
         return Unread()
-    history, status = caller.world.event_log.history, caller.status
+    history, clients = caller.world.event_log.history, caller.clients
     caller.await_idle(*caller.clients.states)
     began = len(history)
     plan = ReadBack(readers, list_written_keys(caller.operations, history))
     for attempt in plan.attempts():
         if attempt:
             caller.wait(PAUSE)
-        while not status.stopped and (reads := plan.take(len(status.list_idle()))):
-            for read, result in zip(reads, caller.call(*map(Read.on, reads, status.list_idle())), strict=True):
+        while not caller.world.stopped and (reads := plan.take(len(clients.list_idle()))):
+            for read, result in zip(reads, caller.call(*map(Read.on, reads, clients.list_idle())), strict=True):
                 plan.report(read, is_ok=result.outcome is OK)
-    for read, client in plan.reread_contested(status.list_idle()):
+    for read, client in plan.reread_contested(clients.list_idle()):
         plan.report(read, is_ok=caller.call(read.on(client))[0].outcome is OK)
     missing = plan.list_missing()
     problem = ""
@@ -188,7 +188,7 @@ def _find_unreadable(caller: Caller, keys: Sequence[Value]) -> str:
 
 def read_key(caller: Caller, key: Value, attempts: int = PATIENCE) -> Result | None:
     """Read a key with each reader, client and choice of arguments in turn.  Return None after a success, or else the last result."""
-    readers, clients = list_read_back(caller.operations), caller.status.list_idle() or caller.world.clients
+    readers, clients = list_read_back(caller.operations), caller.clients.list_idle() or caller.world.clients
     for number in range(attempts):
         choice, reader = divmod(number, len(readers))
         [result] = caller.call(Read(readers[reader], key, choice).on(clients[choice % len(clients)]))

@@ -16,7 +16,6 @@ from ..fault import Cast, FaultMix, list_forks
 from ..fs.models import POSIX
 from .errors import ScenarioError
 from .hooks import ScenarioHooks
-from .intent import FORMS
 from .operations import OperationSpec, collect_operations
 from .set_ups import SetUp, collect_set_ups
 from .variants import CLIENTS, HOSTS, MOST, load_mutant, resize
@@ -28,9 +27,6 @@ __all__ = ["REPLICATION_ROLES", "Scenario"]
 
 REPLICATION_ROLES = ("primary", "replica")
 """The roles of a scenario that names none and has replicated servers."""
-
-_LATER_SETTINGS = ("run_for", "shared_localhost", "minimal", "drills", "waive", "recovery_time", "extra_faults", "clients_under_test")
-"""The settings whose names the scenarios of earlier releases could use for their own methods."""
 
 
 class Scenario:
@@ -295,22 +291,9 @@ class Scenario:
         return {name: each.program for name, each in cls._kp_set_ups.items()}
 
     @classmethod
-    def _kp_duration(cls) -> float | None:
-        """Return `run_for`, or None if a subclass has a method of its own with that name."""
-        value: object = cls.run_for
-        return None if callable(value) or isinstance(value, property) else cls.run_for
-
-    @classmethod
-    def _kp_declared_deadline(cls) -> float | None:
-        """Return `recovery_time`, or None if a subclass has a method of its own with that name."""
-        value: object = cls.recovery_time
-        return None if callable(value) or isinstance(value, property) else cls.recovery_time
-
-    @classmethod
     def _kp_tests_clients(cls) -> bool:
-        """Return True if the clients are under test.  A `clients_under_test` of another type is the subclass's own member."""
-        value = cls.clients_under_test
-        return value if isinstance(value, bool) else cls._kp_clients_share_host
+        """Return True if the clients are under test."""
+        return cls._kp_clients_share_host if cls.clients_under_test is None else cls.clients_under_test
 
     @classmethod
     def _kp_draws_calls(cls) -> bool:
@@ -342,11 +325,9 @@ class Scenario:
 
 def _check_name(scenario: type[Scenario], name: str, member: object) -> None:
     """Raise `ScenarioError` if an operation or a plain method would replace a member of `Scenario` that a run needs."""
-    if name in FORMS:  # earlier releases allowed any member with such a name
-        return
     if isinstance(member, SetUp) and name in vars(Scenario):
         raise ScenarioError(f"{scenario.__name__}: a set-up cannot be called `{name}`, which Scenario uses: rename it")
-    if name not in vars(Scenario) or name.startswith("__") or name in _LATER_SETTINGS:
+    if name not in vars(Scenario) or name.startswith("__"):
         return
     unused_hooks = [*(() if scenario.keys else ("compromise", "notice")), *(() if scenario.spares else ("added", "removed"))]
     if hasattr(member, "__killpoint_operation__") and name not in unused_hooks:

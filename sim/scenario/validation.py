@@ -10,6 +10,7 @@ import inspect
 import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import fields, is_dataclass
+from datetime import date
 from difflib import SequenceMatcher, get_close_matches
 from importlib.util import find_spec
 from math import prod
@@ -22,13 +23,13 @@ from ..fault import FaultMix
 from ..fs.models import MODELS
 from . import OperationSpec, Scenario, SetUp, unique
 from .earlier_results import Earlier
-from .intent import FORMS, check_start, list_ignored, read_start
+from .intent import check_jobs, check_start, to_unix_time
 from .keys import list_finals, list_values
 from .models import check_models
 from .placeholders import find_layout
 from .settings import list_misplaced
 
-__all__ = ["first_scenario_problem", "list_properties_in", "list_spelling_advice", "list_spelling_warnings", "scenario_problems"]
+__all__ = ["first_scenario_problem", "list_properties_in", "scenario_problems"]
 
 NEAR = 0.82
 """The difflib ratio from which a name counts as a misspelling.  `rules` and `roles` have a ratio of 0.8."""
@@ -36,19 +37,6 @@ NEAR = 0.82
 UNHARMED = ("name", "minimal", "clients_under_test")
 """Declarations that are not checked for misspellings.  A typo in them is harmless, and users may well define `names`."""
 
-RECENT = (
-    "run_for",
-    "preempt_packages",
-    "preempt_exclude",
-    "assume_gil",
-    "tolerated_refusals",
-    "repeatable_ids",
-    "message_noise",
-    "shared_localhost",
-    "waive",
-    "max_faulty_hosts",
-)
-"""Declarations whose misspellings get only a warning, because scenarios that are older may have such names for attributes of their own."""
 
 NAMES = ("roles", "phases", "keys", "killpoints", "tolerated_refusals", "repeatable_ids")
 
@@ -81,7 +69,7 @@ def first_scenario_problem(scenario: type[Scenario]) -> str | None:
 
 def scenario_problems(scenario: type[Scenario]) -> Iterator[str]:
     """Yield a message for each problem of a scenario."""
-    declared = [name for name in inspect.get_annotations(Scenario) if name not in (*UNHARMED, *RECENT, *FORMS)]
+    declared = [name for name in inspect.get_annotations(Scenario) if name not in UNHARMED]
     yield from _check_spelling(scenario, declared)
     for attribute in ("hosts", "outsiders", "spares"):
         programs = getattr(scenario, attribute)
@@ -96,7 +84,8 @@ def scenario_problems(scenario: type[Scenario]) -> Iterator[str]:
     yield from _check_versions(scenario)
     yield from _check_loop(scenario)
     yield from _check_duration(scenario)
-    yield from check_start(read_start(scenario))
+    yield from _check_start(scenario)
+    yield from _check_switches(scenario)
     yield from _check_packages(scenario)
     yield from _check_message_noise(scenario)
     if not scenario.hosts:
@@ -227,12 +216,27 @@ def _check_error_options(scenario: type[Scenario]) -> Iterator[str]:
 
 
 def _check_duration(scenario: type[Scenario]) -> Iterator[str]:
-    durations: dict[str, object] = {"run_for": scenario._kp_duration(), "recovery_time": scenario._kp_declared_deadline()}
+    durations: dict[str, object] = {"run_for": scenario.run_for, "recovery_time": scenario.recovery_time}
     for name, seconds in durations.items():
         if seconds is None:
             continue
         if isinstance(seconds, bool) or not isinstance(seconds, int | float) or not 0 < seconds <= LONGEST_RUN:
             yield f"`{name}` is a number of virtual seconds, above 0 and at most {LONGEST_RUN:,}, or None, and not {seconds!r}"
+
+
+def _check_start(scenario: type[Scenario]) -> Iterator[str]:
+    start: object = scenario.wall_clock_start
+    if isinstance(start, date):
+        yield from check_start(to_unix_time(start))
+    elif start is not None:
+        yield f"`wall_clock_start` is a datetime or a date, and not {_kind(start)}"
+
+
+def _check_switches(scenario: type[Scenario]) -> Iterator[str]:
+    for name in ("shared_localhost", "shared_tls_loads", "clients_under_test", "extra_faults"):
+        value = getattr(scenario, name)
+        if not isinstance(value, bool | None):
+            yield f"`{name}` is True or False, and not {_kind(value)}"
 
 
 def _check_message_noise(scenario: type[Scenario]) -> Iterator[str]:
@@ -279,6 +283,8 @@ def _check_versions(scenario: type[Scenario]) -> Iterator[str]:
         known = isinstance(programs, Mapping) and set(programs) <= {*scenario.hosts, *scenario.spares}
         if not known or not all(map(callable, programs.values())):
             yield f"version {version!r} maps names of hosts to their programs, functions with one argument, and not {programs!r}"
+            return
+    yield from check_jobs(scenario)
 
 
 def _check_loop(scenario: type[Scenario]) -> Iterator[str]:
@@ -287,24 +293,6 @@ def _check_loop(scenario: type[Scenario]) -> Iterator[str]:
     plain = [name for name, spec in scenario.operations().items() if not inspect.iscoroutinefunction(spec.function)]
     if scenario.loop == "trio" and 0 < len(plain) < len(scenario.operations()):
         yield f'operation {plain[0]} must be an `async def` like the others; to mix both kinds, set `loop = "asyncio"`'
-
-
-def list_spelling_warnings(scenario: type[Scenario]) -> list[str]:
-    """Return a warning for each attribute that looks like a misplaced setting, or like a misspelt `RECENT` declaration."""
-    lines = list(_check_spelling(scenario, RECENT))
-    shared: object = scenario.shared_localhost
-    if not isinstance(shared, bool | None) and not callable(shared):
-        lines.append(f"`shared_localhost` has no effect, because it is {_kind(shared)}: set it to True or False")
-    waived: object = scenario.waive
-    if not isinstance(waived, str | list | tuple | set | frozenset) and not callable(waived):
-        lines.append(f"`waive` has no effect, because it is {_kind(waived)}: set it to a list of codes")
-    lines += [setting.describe("a scenario") for setting in list_misplaced(scenario, scenario)]
-    return lines
-
-
-def list_spelling_advice(scenario: type[Scenario]) -> list[str]:
-    """Return a message for each attribute that may be meant to replace a guess, but does not."""
-    return [*_check_spelling(scenario, tuple(FORMS)), *list_ignored(scenario)]
 
 
 def _check_spelling(scenario: type[Scenario], declared: Sequence[str]) -> Iterator[str]:

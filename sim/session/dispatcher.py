@@ -20,7 +20,6 @@ from ..workload.following_calls import FollowingCalls
 from ..workload.loads import LoadCalls, Loads
 from ..world import World
 from .injector import Injector
-from .status import SessionStatus
 from .triggers import TriggerQueue
 
 __all__ = ["Dispatcher"]
@@ -34,11 +33,10 @@ class Dispatcher:
         missed: The reason why an action was not executed, by its position.
     """
 
-    def __init__(self, world: World, clients: Clients, injector: Injector, status: SessionStatus) -> None:
+    def __init__(self, world: World, clients: Clients, injector: Injector) -> None:
         self._world = world
         self._clients = clients
         self._injector = injector
-        self._status = status
         self.actions: list[Action] = []
         self.missed: dict[int, str] = {}
         # Both add work to every call, so they exist only once an action needs them.
@@ -77,7 +75,7 @@ class Dispatcher:
         self._loads.add(number, load)
 
     def _create_trigger_queue(self) -> TriggerQueue:
-        calls = FollowingCalls(self._world, self._clients.operations, self._status.list_idle, self._clients.list_open, self._clients.call)
+        calls = FollowingCalls(self._world, self._clients.operations, self._clients.list_idle, self._clients.list_open, self._clients.call)
         triggers = TriggerQueue(self._world, self._injector.strike, calls)
         self._clients.listeners.append(triggers.count_outcome)
         return triggers

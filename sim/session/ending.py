@@ -65,7 +65,7 @@ def take_steps(steps: Steps[_Result_co], scenario: Scenario, header: Schedule, f
             return
     yield steps.mark_start()
     yield steps.recover(is_last=True)
-    if header.until_return and scenario._kp_duration() is None:
+    if header.until_return and scenario.run_for is None:
         yield steps.await_programs()
     yield steps.read_keys(is_last=True)
     yield steps.read_final_state()

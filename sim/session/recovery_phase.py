@@ -63,7 +63,6 @@ class RecoveryPhase:
         self._caller = caller
         self._world = caller.world
         self._clients = caller.clients
-        self._status = caller.status
         self._scenario = scenario
         self._hooks = hooks
         self._injector = injector
@@ -94,7 +93,7 @@ class RecoveryPhase:
 
     def is_stopped(self) -> bool:
         """Return True if the run has ended early."""
-        return self._status.stopped
+        return self._world.stopped
 
     def mark_start(self) -> None:
         """Record in the history that the phase begins now."""
@@ -103,7 +102,7 @@ class RecoveryPhase:
 
     def read_back(self, *, is_last: bool = True) -> None:
         """Read the written keys, unless the run has stopped.  Only the last read-back of a run has to reach them all."""
-        if not self._status.stopped:
+        if not self._world.stopped:
             first = self._clients.started + 1
             calm = self._scenario.calm if is_last else 0.0
             expects_all = is_last and self.promise is Recovery.OWED
@@ -193,7 +192,7 @@ class RecoveryPhase:
         strikes = self._world.fault_ends.annotate(self._injector.strikes)
         deadline = find_deadline(self._scenario, measure_longest_outage(strikes, self.began))
         ends = self._world.network.list_dropped_ends()
-        if not ends or self._scenario._kp_declared_deadline():
+        if not ends or self._scenario.recovery_time:
             return deadline
         # A program may try the dead connections of its pool one after another.
         in_a_row = max(sum(end.is_caller for end in ends), 1)
@@ -201,7 +200,7 @@ class RecoveryPhase:
 
     def _await_tcp(self) -> bool:
         """Wait until TCP gives up on the data sent over dropped connections.  Return True if another attempt may succeed now."""
-        if not self._waits_for_tcp or self.is_hurried or self._status.stopped:
+        if not self._waits_for_tcp or self.is_hurried or self._world.stopped:
             return False
         if not any(end.has_undelivered for end in self._world.network.list_dropped_ends()):
             return False
@@ -227,5 +226,5 @@ class RecoveryPhase:
 
     def _check_deadlocks(self) -> None:
         for machine in self._world.machines.values():
-            if machine.engine is not None and not self._status.stopped:
+            if machine.engine is not None and not self._world.stopped:
                 machine.engine.check_deadlocks()

@@ -6,8 +6,8 @@ second, so both use `Session`, and one rule: applying an action processes every 
 later.  A second executor would have to break every tie between an action and an event in the same way.  Set-ups run at negative times,
 before any action.
 
-A session is built from a `Schedule` and its `RunOptions`.  Its constructor, `under` and `run` are the released wrappers of `open_session`
-and `execute`.  `Session` keeps the order of a run, and leaves the work to the other modules of this package:
+A session is built from a `Schedule` and its `RunOptions`.  Its constructor, `under` and `run` take the options as keywords, and
+`open_session` and `execute` take them whole.  `Session` keeps the order of a run, and leaves the work to the other modules of this package:
 
 1. `startup` validates the scenario and builds the world.  `isolation` shields the run from the others in its process.
 2. `dispatcher` executes the actions, and passes the faults to `injector`.
@@ -17,8 +17,7 @@ and `execute`.  `Session` keeps the order of a run, and leaves the work to the o
 Afterwards, `recovery/judge.py` probes a system that may have stopped working, with the reruns of `reruns`.
 
 No part keeps the session alive.  Automatic garbage collection is off during runs, and a search makes thousands of them, so a
-finished run should be freed by reference counting alone.  Subclasses may override `linger`, `calm` and `close`, which is why the session
-makes those calls itself.
+finished run should be freed by reference counting alone.
 
 Several sessions may be open at once, but only one can advance at a time: `world.drive` replaces parts of the standard library for the whole
 interpreter.
@@ -30,6 +29,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from copy import copy
 from functools import partial
+from typing import Self
 
 from ...properties.history import Outcome, Value
 from ...properties.verdict import Monitor, Property
@@ -64,16 +64,10 @@ from .players import PLAYERS, Player
 from .records import RecordBuilder
 from .recovery_phase import RecoveryPhase
 from .reruns import EndedSession
-from .status import SessionStatus
 from .verdicts import collect_verdicts
 
 __all__ = ["LINGER", "Session", "execute", "open_session", "open_unjudged", "run", "run_with"]
 
-_KEYWORDS = (
-    *("seed", "noise", "overrides", "settings", "mutant", "budget", "uptime", "calm_at", "persistence", "repeatable", "until_return"),
-    *("servers", "reload", "jobs"),
-)
-"""The fields of a schedule that the constructor of a released subclass takes.  It may take no others, so this list never grows."""
 
 _OBSERVED = "observed"
 """A key in `Machine.armed` that makes the machine report its boundaries."""
@@ -109,8 +103,6 @@ class Session:
         PropertyError: A property cannot start.  Later calls raise it too, if a property raises an exception.
     """
 
-    _kp_origin = Schedule("", 0)
-    """The schedule that `under` passes to the constructor of a subclass.  It supplies the fields that have no keyword."""
     _player: Player | None = None
     _watcher: Watcher | None = None
 
@@ -138,7 +130,7 @@ class Session:
         jobs: tuple[str, ...] | None = None,
         certificates: Iterable[RealValidity] = (),
     ) -> None:
-        header = self._kp_origin.replace(
+        header = Schedule(
             scenario=reference or "",
             seed=seed,
             noise=noise or Noise(),
@@ -154,7 +146,7 @@ class Session:
             servers=servers,
             reload=reload,
             jobs=jobs,
-            certificates=tuple(certificates) or self._kp_origin.certificates,
+            certificates=tuple(certificates),
         )
         self._kp_open(header, scenario, RunOptions(trace=trace, keep_noise=keep_noise, judge=judge))
 
@@ -194,9 +186,8 @@ class Session:
         watch_work(world)
         self._certificates = world.event_log.certificates = CertificateDates(schedule.certificates)
         self._injector = Injector(world, clients, header.scenario)
-        status = SessionStatus(self, clients)
-        self._dispatcher = Dispatcher(world, clients, self._injector, status)
-        self._caller: Caller = Caller(world, clients, status, self._dispatcher.list_used, options)
+        self._dispatcher = Dispatcher(world, clients, self._injector)
+        self._caller: Caller = Caller(world, clients, self._dispatcher.list_used, options)
         self._recovery: RecoveryPhase = RecoveryPhase(self._caller, self.scenario, self._hooks, self._injector)
 
         self._isolation.begin_run()
@@ -229,19 +220,12 @@ class Session:
         keep_noise: bool = False,
         reference: str | None = None,
         judge: bool = True,
-    ) -> Session:
+    ) -> Self:
         """Create a session with the parameters of `schedule`, without applying its actions."""
         warm_up(schedule, scenario, run)
-        keywords = {name: getattr(schedule, name) for name in _KEYWORDS}
         session = cls.__new__(cls)
-        session._kp_origin = schedule
-        cls.__init__(
-            session, scenario, **keywords, reference=reference or schedule.scenario, trace=trace, keep_noise=keep_noise, judge=judge
-        )
-        if schedule.catch_up:  # the header has both already, but a subclass may override these methods
-            session.allow_catch_up()
-        if schedule.keeps_fault:
-            session.keep_faults()
+        header = schedule.replace(scenario=reference or schedule.scenario)
+        session._kp_open(header, scenario, RunOptions(trace=trace, keep_noise=keep_noise, judge=judge))
         return session
 
     # -- applying ---------------------------------------------------------------------------------
@@ -482,7 +466,7 @@ class Session:
             self.end_faults_at(max(self._header.calm_at, self.now + LINGER))  # a replay must wait as long as the caller did
         start = self.world.now if self._lingers_from is None else self._lingers_from
         start = self._dispatcher.drain(start)
-        earliest = max(self._header.calm_at, self.scenario._kp_duration() or 0.0)
+        earliest = max(self._header.calm_at, self.scenario.run_for or 0.0)
         with self.world.drive:
             has_activity = self._dispatcher.actions or self.world.clients
             has_own_length = earliest or self._header.until_return

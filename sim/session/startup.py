@@ -90,7 +90,7 @@ def build_config(scenario: Scenario, header: Schedule, shared: SharedState | Non
         loop=kind.loop,
         repeatable_ids=tuple(kind.repeatable_ids),
         # A value of another type is a member of the user's own.
-        shared_localhost=kind.shared_localhost if isinstance(kind.shared_localhost, bool) else None,
+        shared_localhost=kind.shared_localhost,
         shared_tls_loads=kind.shared_tls_loads if isinstance(kind.shared_tls_loads, bool) else None,
         tolerated_errors=scenario.tolerated_errors,
         tolerated_refusals=kind.tolerated_refusals,

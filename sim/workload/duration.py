@@ -37,7 +37,7 @@ _ADVICE = "if it is meant to keep running, set `run_for` to the virtual seconds 
 
 def is_standalone(scenario: type[Scenario], schedule: Schedule) -> bool:
     """Return True if the hosts work without drawn calls.  A program that has returned is then not restarted."""
-    return schedule.until_return or (scenario._kp_duration() is not None and not scenario._kp_draws_calls())
+    return schedule.until_return or (scenario.run_for is not None and not scenario._kp_draws_calls())
 
 
 def list_clients(scenario: type[Scenario], schedule: Schedule) -> tuple[str, ...]:

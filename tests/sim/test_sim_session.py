@@ -261,34 +261,11 @@ def test_a_record_lists_non_default_settings():
     assert Session(Register, settings={"slow": 0.01}).finish().changed == {"slow": 0.01}
 
 
-def test_under_passes_the_schedule_to_the_constructor_of_a_subclass():
-    class Shifted(Session):
-        def __init__(self, scenario, *, seed, **options):
-            super().__init__(scenario, seed=seed + 1, **options)
-
-    shifted = Shifted.under(MIXED, Register).finish()
-    plain = Session.under(MIXED.replace(seed=MIXED.seed + 1), Register).finish()
-    assert (shifted.schedule, shifted.digest) == (plain.schedule, plain.digest)
-
-
 def test_under_keeps_every_parameter_of_the_schedule():
     header = run(MIXED, Register).schedule.replace(actions=(), calm_at=2.0, uptime=5, catch_up=True, keeps_fault=True)
     assert Session.under(header, Register).finish().schedule == header
 
 
-def test_finish_calls_the_overrides_of_a_subclass():
-    called = []
-
-    def override(name):
-        def method(self, *arguments):
-            called.append(name)
-            return getattr(Session, name)(self, *arguments)
-
-        return method
-
-    names = ["calm", "linger", "pin", "close"]
-    type("Logged", (Session,), {name: override(name) for name in names})(Register).finish()
-    assert called == names
 
 
 def test_only_a_run_that_may_cut_the_power_pays_for_copies_of_synced_data(monkeypatch):

@@ -14,7 +14,7 @@ from ...sim.processes import find_process_hosts, list_missing_guards, list_refus
 from ...sim.scenario import Scenario
 from ...sim.scenario.key_theft import KeyTheft, find_theft_doubts
 from ...sim.scenario.keys import list_read_back
-from ...sim.scenario.validation import list_spelling_advice, list_spelling_warnings
+from ...sim.scenario.settings import list_misplaced
 
 __all__ = ["find_declaration_doubts", "find_guard_doubts", "list_guard_warnings", "preflight_warnings"]
 
@@ -66,10 +66,8 @@ def find_declaration_doubts(scenario: type[Scenario]) -> Iterator[Doubt]:
 
 
 def _check_settings(scenario: type[Scenario]) -> Iterator[Doubt]:
-    for message in list_spelling_warnings(scenario):
-        yield Doubt("ignored-setting", Severity.WARNING, message, "Correct or remove it.")
-    for message in list_spelling_advice(scenario):
-        yield Doubt("ignored-setting", Severity.ADVICE, message, "Correct it, unless the attribute is your own.")
+    for setting in list_misplaced(scenario, scenario):
+        yield Doubt("ignored-setting", Severity.WARNING, setting.describe("a scenario"), "Correct or remove it.")
     for kind, why in ALONE.items():
         if len(scenario.hosts) == 1 and kind in scenario.faults.names():
             message = f"{kind} cannot be injected, as {scenario.label()} has one host: {why}."

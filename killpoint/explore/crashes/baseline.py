@@ -17,8 +17,7 @@ from ...sim.base.marks import make_mark
 from ...sim.interpose import current as running
 from ...sim.record import Record
 from ...sim.recording import check_events, property_name
-from ...sim.scenario import Scenario
-from ...sim.schedule import UNSYNCED, Action, Schedule
+from ...sim.schedule import UNSYNCED, Action
 from ...sim.session import LINGER, Session
 from ...sim.threaded import as_real_thread
 from ..crash_points.points import Crash, Point, crash_action
@@ -47,13 +46,6 @@ class BaselineRun(Session):
     """If True, keep calling `ask` after a crash."""
     patient = True
     """If True, the recovery phase runs in full, so the digest equals a replay's.  If False, it ends once the run has settled."""
-
-    @classmethod
-    def of(cls, schedule: Schedule, scenario: type[Scenario]) -> BaselineRun:
-        """Create a baseline run with the seed, noise and settings of a schedule.  The schedule's actions are not applied."""
-        trunk = cls.under(schedule, scenario)
-        assert isinstance(trunk, BaselineRun)
-        return trunk
 
     def follow(self, calls: Sequence[Action], hosts: frozenset[str], ask: Callable[[Point, Machine], Crash | None]) -> None:
         """Apply the workload's calls.  After a crash, make only `AFTER` more calls."""
@@ -130,7 +122,7 @@ class BaselineRun(Session):
 
     def _may_shorten(self) -> bool:
         """Return True if the recovery phase may end early.  It may not if the scenario sets the length of its runs."""
-        return not self.patient and not self._header.until_return and self.scenario._kp_duration() is None
+        return not self.patient and not self._header.until_return and self.scenario.run_for is None
 
     def _calm_down(self) -> None:
         if not self._may_shorten() or not self.crashes:  # a crash may still occur during the last calls

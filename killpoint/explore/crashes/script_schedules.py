@@ -50,7 +50,7 @@ def find_points(script: type[Scenario]) -> list[Point]:
         def note(point: Point, _: Machine) -> None:
             points.append(point)
 
-        with closing(BaselineRun.of(Schedule(script.label(), 0, uptime=UPTIME, persistence=script.persistence), script)) as trunk:
+        with closing(BaselineRun.under(Schedule(script.label(), 0, uptime=UPTIME, persistence=script.persistence), script)) as trunk:
             trunk.follow((), frozenset(script.hosts), note)
             trunk.linger()
         _points[script] = points

@@ -151,7 +151,7 @@ class CrashSweep:
             crashes.extend(fresh)
             row.skipped += skipped
 
-        with closing(BaselineRun.of(self.workload, self._scenario)) as trunk:
+        with closing(BaselineRun.under(self.workload, self._scenario)) as trunk:
             trunk.follow(self._calls, _crashable_hosts(trunk), note)
             outcome = make_crash_outcome(0, (), len(self._calls), trunk.finish())
         patient = frozenset(number for number, crash in enumerate(crashes) if choice.patient(crash))
@@ -200,7 +200,7 @@ class CrashSweep:
                     return plan.crashes[number]
             return None
 
-        trunk = BaselineRun.of(self.workload, self._scenario)
+        trunk = BaselineRun.under(self.workload, self._scenario)
         trunk.again = self._again
         try:
             trunk.follow(self._calls, _crashable_hosts(trunk), choose_crash)
@@ -260,7 +260,7 @@ class CrashSweep:
                 recovery.choose_second(point, machine)
             return None
 
-        trunk = BaselineRun.of(self.workload, self._scenario)
+        trunk = BaselineRun.under(self.workload, self._scenario)
         trunk.again, trunk.patient = self._again, patient
         try:
             trunk.follow(self._calls, _crashable_hosts(trunk), choose_crash)

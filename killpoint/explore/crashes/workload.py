@@ -98,7 +98,7 @@ def workload(
     levels = restrict_noise(NOISE, scenario.mutant(header.mutant).message_noise) if noise else Noise()
     header = header.replace(noise=levels, persistence=persistence or scenario.persistence)
     header = header.replace(wall_clock_start=read_start(scenario.mutant(mutant)))
-    if not specs and kind._kp_private_hooks().serves_clients and kind._kp_duration() is None:
+    if not specs and kind._kp_private_hooks().serves_clients and kind.run_for is None:
         return add_return_wait(header, scenario)
     if not specs or not operations:  # hosts may work without clients, as a plain script does
         return header
@@ -133,7 +133,7 @@ def _count_boundary_kinds(header: Schedule, scenario: type[Scenario], specs: Seq
         found.add((point.event, point.phase))
         lost = lost or within_sqlite()
 
-    with closing(BaselineRun.of(header, scenario)) as trunk:
+    with closing(BaselineRun.under(header, scenario)) as trunk:
         trunk.follow((), frozenset(trunk.world.system), note)
         _draw_calls(trunk, trunk.scenario.client_names(), specs, REHEARSED, Random(0))
     return 0 if lost else len(found)

@@ -38,7 +38,7 @@ def contested_elections(ctx: Context) -> list[Action] | None:
         return None
     failover = ctx.failover_seconds or log_uniform(ctx.random, *USUAL_FAILOVERS)
     gap = failover * ctx.random.uniform(1.0, 3.0)
-    seconds = ctx.scenario.mutant(ctx.header.mutant)._kp_duration() or gap * ctx.random.randint(3, _MOST_ROUNDS)
+    seconds = ctx.scenario.mutant(ctx.header.mutant).run_for or gap * ctx.random.randint(3, _MOST_ROUNDS)
     actions: list[Action] = [Inject(0.0, fault) for fault in _draw_network(ctx, failover, round(seconds, 4))]
     actions += _draw_rounds(ctx, failover, gap, seconds)
     if not actions:

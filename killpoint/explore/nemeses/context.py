@@ -62,7 +62,7 @@ def fault_mix(scenario: type[Scenario], mutant: str | None) -> FaultMix:
 
 def allows_extra_faults(scenario: type[Scenario], mutant: str | None) -> bool:
     """Return False if the scenario has turned `extra_faults` off, or its mix was chosen with `--faults`."""
-    return scenario.mutant(mutant).extra_faults is not False and not getattr(scenario, "chosen_faults", False)
+    return scenario.mutant(mutant).extra_faults and not getattr(scenario, "chosen_faults", False)
 
 
 def find_contract(scenario: type[Scenario], mutant: str | None) -> Contract:

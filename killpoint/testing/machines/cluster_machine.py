@@ -5,7 +5,7 @@ from __future__ import annotations
 from ...sim.scenario import ScenarioError
 from .base_machine import BaseMachine
 from .standard.overrides import restrict_to_standard_rules
-from .standard.standard_rules import install_rules, prefer_mixin
+from .standard.standard_rules import install_rules
 from .standard.standard_steps import StandardSteps
 
 __all__ = ["ClusterMachine"]
@@ -43,7 +43,6 @@ class ClusterMachine(StandardSteps, BaseMachine):
         super().__init_subclass__()
         if getattr(cls, "nemesis", None) is not None:
             raise ScenarioError(f"{cls.__name__}.nemesis has no effect, because Hypothesis draws the steps; subclass machine(...) instead")
-        prefer_mixin(cls, "follow_schedule")
         if hasattr(cls, "scenario"):
             install_rules(cls)
             cls._kp_followed_scenario = restrict_to_standard_rules(cls)

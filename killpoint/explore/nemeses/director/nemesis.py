@@ -60,7 +60,7 @@ def _direct(ctx: Context, style: Style) -> Sequence[Action] | None:
     _reduce_noise(ctx)
     unit = _draw_unit(ctx)
     phases = tuning.EXPENSIVE_PHASES if is_expensive(scenario) else tuning.PHASES
-    until, most_work = scenario._kp_duration() or inf, choose_most_work(scenario)
+    until, most_work = scenario.run_for or inf, choose_most_work(scenario)
     ctx.swarm.start, ctx.swarm.span = 0.0, min(phases * tuning.PHASE_UNITS * unit, until)
     background = ctx.draw_backgrounds()
     ctx.calls.collect_examples()

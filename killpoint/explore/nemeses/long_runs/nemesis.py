@@ -54,7 +54,7 @@ def can_run_long(ctx: Context) -> bool:
     """Return True if `long_runs` applies.  This runs nothing."""
     if ctx.calibrating:
         return False
-    has_duration = bool(ctx.scenario.mutant(ctx.header.mutant)._kp_duration())
+    has_duration = bool(ctx.scenario.mutant(ctx.header.mutant).run_for)
     return ctx.has_calls or (bool(ctx.kinds) and has_duration)
 
 
@@ -62,7 +62,7 @@ def can_run_long(ctx: Context) -> bool:
 def long_runs(ctx: Context) -> Sequence[Action] | None:
     """Age the system with thousands of calls, and inject outages of up to ten minutes."""
     scenario = ctx.scenario.mutant(ctx.header.mutant)
-    until = scenario._kp_duration() or inf
+    until = scenario.run_for or inf
     if not can_run_long(ctx):
         return None
     plans = draw_plans(ctx.random, ctx.turn)
@@ -112,7 +112,7 @@ def long_runs(ctx: Context) -> Sequence[Action] | None:
 def play_long_run(ctx: Context, session: Session, operations: Mapping[str, OperationSpec]) -> None:
     """Play long rounds in a run that has begun already, with calls of these `operations`."""
     session.allow_catch_up()
-    until = session.scenario._kp_duration() or inf
+    until = session.scenario.run_for or inf
     most_work = _choose_limit(earlier=0)  # a rule does not know how long its search is
     live = LiveRun(session, ctx.contract, MAX_ACTIONS, until, most_work=most_work, cutoff=ctx._kp_start_cutoff(is_long=True))
     if live.is_over:

@@ -102,7 +102,7 @@ def _run_schedule(ctx: Context, player: _Player) -> Sequence[Action] | None:
     player.add_noise(ctx)
     has_leader = ctx.election_seconds is not None  # the measurement is a run of its own, so it must come first
     rounds = _EXPENSIVE_ROUNDS if has_leader or is_expensive(scenario) else _ROUNDS
-    until, most_work = scenario._kp_duration() or inf, ctx.calibration.most_work
+    until, most_work = scenario.run_for or inf, ctx.calibration.most_work
     background = ctx.draw_backgrounds()
     ctx.calls.collect_examples()
 

@@ -95,7 +95,7 @@ class Rehearsal:
         self.faults = sample_faults(ctx)
         self.servers = [name for name, program in find_process_hosts(ctx.scenario) if not program.is_app]
         self.timeout = max((spec.timeout for spec in self.operations), default=0.0)
-        self.duration = ctx.scenario.mutant(ctx.header.mutant)._kp_duration() or inf
+        self.duration = ctx.scenario.mutant(ctx.header.mutant).run_for or inf
         self.sites: list[Site] = []
         self.passes: Counter[tuple[str, str]] = Counter()
         self._callers = Callers(ctx, run, operations)

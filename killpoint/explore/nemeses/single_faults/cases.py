@@ -180,7 +180,7 @@ def _list_kinds_and_outages(scenario: type[Scenario], mutant: str | None, seed: 
 def _list_outages(scenario: type[Scenario], mutant: str | None) -> list[list[Case]]:
     """Return for each host a long outage of each kind that the mix allows."""
     owner, cast = scenario.mutant(mutant), scenario.cast()
-    if (owner._kp_duration() or inf) <= OUTAGE_SECONDS or not owner._kp_has_long_cases:
+    if (owner.run_for or inf) <= OUTAGE_SECONDS or not owner._kp_has_long_cases:
         return []
     contract, samples = find_contract(scenario, mutant), _sample_by_target(scenario, mutant)
     rows = []

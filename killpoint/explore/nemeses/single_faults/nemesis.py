@@ -154,7 +154,7 @@ def _revise_case(ctx: Context, case: Case, record: Record) -> Case:
     if case.is_periodic:  # the mix has no preemptions, so one that has missed must not raise a doubt
         return case if any(strike.effective for strike in record.strikes) else case._replace(fault=None)
     if not any(strike.struck for strike in record.strikes):
-        has_deadline = ctx.scenario.mutant(ctx.header.mutant)._kp_duration() is not None
+        has_deadline = ctx.scenario.mutant(ctx.header.mutant).run_for is not None
         return case._replace(is_early=has_deadline and case.hit is None and case.request is None)
     is_effective = any(strike.effective for strike in record.strikes)
     if isinstance(case.fault, Partition) and not is_effective:  # the hosts may talk only to their clients
@@ -206,7 +206,7 @@ def _make_context(outer: Context, seed: int, variant: int, *, impaired: int) -> 
         distinct = _list_distinct(values)
         settings[name] = distinct[(distinct.index(settings[name]) + variant) % len(distinct)]
     ctx.header = ctx.header.replace(noise=Noise(), overrides=(), settings=settings)
-    if not ctx.has_calls and scenario._kp_duration() is None:
+    if not ctx.has_calls and scenario.run_for is None:
         ctx.header = await_return(ctx.header, ctx.calibration.programs)
     ctx.calls.collect_examples()
     return ctx

@@ -48,7 +48,7 @@ _LONGEST_PERIOD, _PERIOD_WORK = 3600.0, 15_000
 
 def measure_unit(ctx: Context) -> float:
     """Return the virtual seconds by which waits are scaled.  This may run the scenario, so call it before a run begins."""
-    duration = ctx.scenario.mutant(ctx.header.mutant)._kp_duration()
+    duration = ctx.scenario.mutant(ctx.header.mutant).run_for
     if not ctx.has_calls:
         return max(duration or ctx.calibration.programs.seconds, LATENCY)
     failover = ctx.election_seconds if is_replicated(ctx.scenario) else None
@@ -68,7 +68,7 @@ class Player:
 
     def __init__(self, ctx: Context, session: Session, unit: float, cutoff: Cutoff | None = None) -> None:
         most_actions = max(MAX_ACTIONS, 4 * (len(session.operations) + _REPEATS))
-        self.run = LiveRun(session, ctx.contract, most_actions, session.scenario._kp_duration() or inf, cutoff=cutoff)
+        self.run = LiveRun(session, ctx.contract, most_actions, session.scenario.run_for or inf, cutoff=cutoff)
         self.rehearsal = Rehearsal(ctx, self.run, session.operations)
         self.has_served = False
         self.needs_load = False

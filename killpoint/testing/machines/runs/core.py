@@ -69,8 +69,6 @@ class MachineCore(RuleBasedStateMachine):
     reference: ClassVar[str]
     tally: ClassVar[Tally]
     failing: ClassVar[Record | None] = None
-    shrinks_schedules: ClassVar[bool] = True
-    """Has no effect: Killpoint's shrinker takes the failures of every machine."""
     _kp_opening_rule: ClassVar[str]
     """The `@initialize` rule that starts the cluster."""
     _kp_steps_format: ClassVar[int] = 0

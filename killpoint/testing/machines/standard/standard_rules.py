@@ -30,7 +30,9 @@ from .overrides import create_drawer, has_own_rules, is_standard, list_adding_ne
 from .standard_steps import ENOUGH_PHASES, StandardSteps
 from .variants import list_rehearsed, plan_header
 
-__all__ = ["install_rules", "prefer_mixin"]
+__all__ = [
+    "install_rules",
+]
 
 __tracebackhide__ = True  # pytest shows the user's frames only
 
@@ -57,14 +59,6 @@ def install_rules(cls: type[StandardSteps]) -> None:
             if name in rules:
                 setattr(rules[name], GENERATED, True)
             setattr(cls, name, rules.get(name, plain))
-
-
-def prefer_mixin(cls: type[StandardSteps], name: str) -> None:
-    """Let a mixin that comes after `ClusterMachine` among the bases keep a member whose name was free in an earlier release."""
-    later = cls.__mro__[cls.__mro__.index(StandardSteps) + 1 :]
-    members = [vars(base)[name] for base in later if name in vars(base)]
-    if members and is_standard(cls, name):
-        setattr(cls, name, members[0])
 
 
 def _start_rule(cls: type[StandardSteps]) -> Callable[..., Any]:
