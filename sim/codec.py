@@ -2,7 +2,7 @@
 
 ::
 
-    {"format": "killpoint.schedule/1",
+    {"format": "killpoint.schedule/8",
      "scenario": "civictrust", "seed": 20261, "mutant": "ack-before-fsync", "budget": QUORUM_SAFE,
      "uptime": 32768, "persistence": "posix",
      "settings": {"batch": 1}, "noise": {}, "overrides": [],
@@ -39,7 +39,7 @@ from ..properties._support.atomic_write import write_atomically
 from ..properties.history import Value
 from ..properties.values import Decoder
 from .fault import Fault
-from .faults import DiskRollback, RollingRestart, Twin
+from .faults import RollingRestart
 from .faults.installed import INSTALLED, find_kind
 from .fs.models import LEGACY, MODELS
 from .recording.certificates import RealValidity
@@ -90,20 +90,12 @@ __all__ = [
     "write",
 ]
 
-FORMAT = "killpoint.schedule/1"
-FORMAT_WITH_LOADS = "killpoint.schedule/2"
-"""The format of a file with a `Load`, `catch_up` or `keeps_fault`.  Other files keep format 1, so that earlier releases can read them."""
-FORMAT_WITH_CHOICES = "killpoint.schedule/3"
-"""The format of a file in which a fault has a `choice_key`."""
-FORMAT_WITH_MACHINE = "killpoint.schedule/4"
-"""The format of a file that names a state machine."""
-FORMAT_WITH_VALUES = "killpoint.schedule/5"
-"""The format of a file with values that plain JSON would change, or with `wall_clock_start`."""
-FORMAT_WITH_DURABLE_FORKS = "killpoint.schedule/6"
-"""The format in which a twin or a disk rollback always copies the durable state.  It is only read."""
-FORMAT_WITH_FORKS = "killpoint.schedule/7"
-"""The format of a file with a twin or a disk rollback."""
-_TAGGED_FORMATS = (FORMAT_WITH_VALUES, FORMAT_WITH_DURABLE_FORKS, FORMAT_WITH_FORKS)
+FORMAT = "killpoint.schedule/8"
+"""The format that is written.  docs/reference/compatibility.md lists the earlier ones, which are only read."""
+_FAMILY, _, _NEWEST = FORMAT.partition("/")
+_VERSIONS = {f"{_FAMILY}/{number}": number for number in range(1, int(_NEWEST) + 1)}
+_FIRST_TAGGED = 5
+_LAST_WITH_GUESSED_JOBS = 7
 BEHAVIOUR = 20
 """The version of the simulator's behaviour.  Increase it with every change that gives an existing schedule another run digest."""
 
@@ -115,7 +107,7 @@ _FRESH_THREADS = frozenset(map(str, range(2, 17)))
 
 _NOTES = ("failure", "made_by", "code")
 _FIELDS: tuple[str, ...] = ("format", "scenario", "mutant", "seed", "budget", "uptime", "calm_at", "settings", "noise", "persistence")
-_FIELDS += ("catch_up", "keeps_fault", "certificates", "jobs", "machine", "steps", "shared_lead", "wall_clock_start")
+_FIELDS += ("catch_up", "keeps_fault", "certificates", "jobs", "guesses_jobs", "machine", "steps", "shared_lead", "wall_clock_start")
 _FIELDS += ("repeatable", "until_return", "servers", "reload", "fresh_threads", "overrides", "actions", *_NOTES)
 _NOTHING: Mapping[str, str] = {}
 MAX_BYTES = 20_000_000
@@ -168,7 +160,6 @@ def encode(
     failure: Failure | None = None,
     code: str = "",
     notes: Mapping[str, str] = _NOTHING,
-    scenario: type[Scenario] | None = None,
     strict: bool = False,
 ) -> str:
     """Return a schedule as JSON with one action per line.  Each value is read back.
@@ -178,14 +169,12 @@ def encode(
         failure: How it has failed.
         code: The digest of the scenario's code.
         notes: Entries for `made_by`, which every release can read.
-        scenario: If given, an argument keeps its type even if its parameter is annotated with another.
         strict: Whether to refuse a value that cannot be restored.  Otherwise the text names it, and reading the text fails.
 
     Raises:
         UnstorableError: `strict` is true, and the text cannot be read back.
     """
-    operations = {} if scenario is None else operations_of(scenario, schedule.mutant)
-    values = ValueWriter({name: spec.types for name, spec in operations.items()})
+    values = ValueWriter()
     head: dict[str, object] = {
         "scenario": schedule.scenario,
         "mutant": schedule.mutant,
@@ -197,7 +186,8 @@ def encode(
         **({"until_return": True} if schedule.until_return else {}),
         **({"keeps_fault": True} if schedule.keeps_fault else {}),
         **({"servers": list(schedule.servers)} if schedule.servers else {}),
-        **({"jobs": schedule.jobs} if schedule.jobs not in ((), _imply_jobs(schedule)) else {}),
+        **({"jobs": schedule.jobs} if schedule.jobs is not None else {}),
+        **({"guesses_jobs": True} if schedule.guesses_jobs else {}),
         **({"repeatable": True} if schedule.repeatable else {}),
         **({"shared_lead": True} if schedule.shared_lead else {}),
         **({"fresh_threads": True} if schedule.fresh_threads else {}),
@@ -223,8 +213,7 @@ def encode(
         rows = ",\n".join(f"  {json.dumps(_plain(item, values) | _note_origin(item, schedule))}" for item in items)
         lines.append(f' "{key}": [\n{rows}\n ]' if rows else f' "{key}": []')
     lines += [f" {json.dumps(key)}: {json.dumps(value)}" for key, value in tail.items()]
-    form = _choose_format(schedule, needs_tags=values.needs_tags)
-    text = "{\n" + ",\n".join([f' "format": "{form}"', *lines]) + "\n}\n"
+    text = "{\n" + ",\n".join([f' "format": "{FORMAT}"', *lines]) + "\n}\n"
     if strict:
         _read_back(text, values)
     return text
@@ -239,28 +228,6 @@ def _read_back(text: str, values: ValueWriter) -> None:
         _Decoder(text, "the new schedule", None, strange=False, classes=values.classes).document(json.loads(text))
     except ScheduleError as error:
         raise UnstorableError(str(error)) from None
-
-
-def _imply_jobs(schedule: Schedule) -> tuple[str, ...] | None:
-    """Return the value of `jobs` for a file without it.  The deployments of earlier releases ran no jobs."""
-    faults = (action.fault for action in schedule.actions if isinstance(action, Inject))
-    return () if any(isinstance(fault, RollingRestart) and fault.version for fault in faults) else None
-
-
-def _choose_format(schedule: Schedule, *, needs_tags: bool) -> str:
-    """Return the oldest format that can hold the schedule."""
-    if any(isinstance(action, Inject) and isinstance(action.fault, Twin | DiskRollback) for action in schedule.actions):
-        return FORMAT_WITH_FORKS
-    if needs_tags or schedule.wall_clock_start is not None:
-        return FORMAT_WITH_VALUES
-    if any(value.source == "value" or not value.text for step in schedule.steps for value in step.values):
-        return FORMAT_WITH_VALUES
-    if schedule.machine is not None:
-        return FORMAT_WITH_MACHINE
-    if any(isinstance(action, Inject) and action.choice_key is not None for action in schedule.actions):
-        return FORMAT_WITH_CHOICES
-    has_load = any(isinstance(action, Load) for action in schedule.actions)
-    return FORMAT_WITH_LOADS if has_load or schedule.catch_up or schedule.keeps_fault else FORMAT
 
 
 def _note_origin(item: object, schedule: Schedule) -> dict[str, object]:
@@ -293,11 +260,10 @@ def write(
     failure: Failure | None = None,
     code: str = "",
     notes: Mapping[str, str] = _NOTHING,
-    scenario: type[Scenario] | None = None,
     strict: bool = True,
 ) -> None:
     """Write a schedule file atomically, creating its folder if necessary.  See `encode` for the arguments and the error."""
-    write_atomically(path, [encode(schedule, failure=failure, code=code, notes=notes, scenario=scenario, strict=strict).encode()])
+    write_atomically(path, [encode(schedule, failure=failure, code=code, notes=notes, strict=strict).encode()])
 
 
 # -- reading ----------------------------------------------------------------------------------------
@@ -421,12 +387,12 @@ class _Decoder:
         if not isinstance(document, dict) or not isinstance(document.get("format"), str):
             raise self.fail('this is not a schedule: it has no "format"')
         form = document["format"]
-        if form not in (FORMAT, FORMAT_WITH_LOADS, FORMAT_WITH_CHOICES, FORMAT_WITH_MACHINE, *_TAGGED_FORMATS):
+        if form not in _VERSIONS:
             family, _, number = form.partition("/")
-            if family == FORMAT.partition("/")[0] and number.isdigit():
-                raise self.fail(f"made by a newer Killpoint (format {number}, this one reads 1 to 7): upgrade killpoint", "format")
+            if family == _FAMILY and number.isdigit():
+                raise self.fail(f"made by a newer Killpoint (format {number}, this one reads 1 to {_NEWEST}): upgrade killpoint", "format")
             raise self.fail(f"format {form[:40]!r} is not {FORMAT}", "format")
-        self._has_tags = form in _TAGGED_FORMATS
+        self._has_tags = _VERSIONS[form] >= _FIRST_TAGGED
         unknown = next((str(key) for key in document if key not in _FIELDS), None)
         if unknown is not None:
             raise self.fail(f"a schedule has no field {unknown[:40]!r}; it has {', '.join(_FIELDS)}", unknown)
@@ -457,8 +423,7 @@ class _Decoder:
         if "machine" in document or "steps" in document:
             schedule = schedule.replace(machine=self._field(document, "machine", MachineSteps, None))
             schedule = schedule.with_steps(self._field(document, "steps", tuple[Step, ...], ()))
-        if document.get("jobs", _imply_jobs(schedule)) is not None:
-            schedule = schedule.replace(jobs=self._field(document, "jobs", tuple[str, ...], ()))
+        schedule = self._read_jobs(document, schedule, _VERSIONS[form])
         if schedule.persistence not in (*MODELS, LEGACY):
             raise self.fail(f"persistence {schedule.persistence[:40]!r} is neither {' nor '.join(MODELS)}", "persistence")
         if schedule.budget not in BUDGETS:
@@ -562,6 +527,19 @@ class _Decoder:
         if isinstance(place, Trigger):
             place = msgspec.structs.replace(place, calls=tuple(map(self._convert_arguments, place.calls)))
         return Inject(at, fault, place, key)
+
+    def _read_jobs(self, document: dict[str, object], schedule: Schedule, version: int) -> Schedule:
+        """Return the schedule with its jobs.  Up to format 7, a deployment has none without the field, and guesses them if it is null."""
+        schedule = schedule.replace(guesses_jobs=self._field(document, "guesses_jobs", bool, False))
+        if document.get("jobs") is not None:
+            return schedule.replace(jobs=self._field(document, "jobs", tuple[str, ...], ()))
+        if version > _LAST_WITH_GUESSED_JOBS:
+            return schedule
+        if "jobs" in document:
+            return schedule.replace(guesses_jobs=True)
+        faults = (action.fault for action in schedule.actions if isinstance(action, Inject))
+        deploys = any(isinstance(fault, RollingRestart) and fault.version for fault in faults)
+        return schedule.replace(jobs=()) if deploys else schedule
 
     def _convert_arguments(self, call: Call) -> Call:
         spec = self._operations.get(call.operation)

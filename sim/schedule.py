@@ -333,14 +333,14 @@ class Schedule(msgspec.Struct, frozen=True):
             ignores log lines.  It is False for files without this field.
         reload: The installed packages that each start of an app executes again, because hosts change their state.
         keeps_fault: Whether `Available` is checked under the faults that are still active, before the recovery phase ends them.
-        jobs: The hosts that a rolling restart runs to their end.  With None, they are the scenario's `release_jobs`, or else the hosts
-            of its version that have returned when it is injected.  A file without this field has no jobs.
+        jobs: The hosts that a rolling restart runs to their end.  None stands for the scenario's `release_jobs`.
         certificates: The start and the end, as Unix times, of each certificate that the real clock has judged, with its answer.  A run
             adds those that it meets, so that it still replays after they have expired.
         machine: The state machine whose rules and invariants run between the actions, or None.
         shared_lead: Whether repeated readings advance the wall clocks of all hosts.  It is True for the files of 0.7.0 and earlier.
         wall_clock_start: The Unix time at which the hosts' wall clocks start, in whole seconds.  None stands for the scenario's setting.
         fresh_threads: Whether even a client under test gets a new thread for each call.  It is True for the files of 0.8.0 and earlier.
+        guesses_jobs: Whether undeclared jobs are guessed.  It is True for the deployments that scripts of 0.12.0 and earlier saved.
     """
 
     scenario: str
@@ -366,6 +366,7 @@ class Schedule(msgspec.Struct, frozen=True):
     shared_lead: bool = False
     wall_clock_start: int | None = None
     fresh_threads: bool = False
+    guesses_jobs: bool = False
 
     @property
     def steps(self) -> tuple[Step, ...]:

@@ -1,6 +1,6 @@
 """The arguments, settings and custom faults in a schedule file.
 
-Formats 1 to 4 hold plain JSON, which the reader converts to the annotated types.  Format 5 holds tagged values, which return as they were.
+Formats 1 to 4 hold plain JSON, which the reader converts to the annotated types.  Later formats hold tagged values, which return as they were.
 """
 
 from __future__ import annotations
@@ -31,18 +31,12 @@ _UNSTORABLE = "$unstorable"
 class ValueWriter:
     """Encodes the values of one schedule, and reads each of them back.
 
-    Args:
-        types: The annotations of each operation's parameters.
-
     Attributes:
-        needs_tags: Whether plain JSON would change a value.
         problems: A sentence for each value that cannot be restored.  The file has that sentence in the value's place.
     """
 
-    def __init__(self, types: Mapping[str, Mapping[str, object]]) -> None:
-        self._types = types
+    def __init__(self) -> None:
         self._encoder = Encoder()
-        self.needs_tags = False
         self.problems: list[str] = []
 
     @property
@@ -52,10 +46,7 @@ class ValueWriter:
 
     def encode_call(self, call: Call) -> Call:
         """Return a call or a load with encoded arguments."""
-        types = self._types.get(call.operation, {})
-        arguments = {
-            name: self.encode(value, f"the argument {name} of {call.operation}", types.get(name)) for name, value in call.arguments.items()
-        }
+        arguments = {name: self.encode(value, f"the argument {name} of {call.operation}") for name, value in call.arguments.items()}
         if isinstance(call, Load):
             return msgspec.structs.replace(call, arguments=arguments, others=tuple(map(self.encode_call, call.others)))
         return msgspec.structs.replace(call, arguments=arguments)
@@ -68,15 +59,12 @@ class ValueWriter:
             is_built_in = type(fault).__module__.startswith(f"{__package__}.")
             if is_built_in or not is_value(fault) or msgspec.convert(json.loads(json.dumps(plain)), type(fault)) == fault:
                 return plain
-        self.needs_tags = True
         return {FAULT_FIELDS: {name: self.encode(value, f"the field {name} of {fault.kind()}") for name, value in fields.items()}}
 
-    def encode(self, value: Value, place: str, annotation: object = None) -> object:
+    def encode(self, value: Value, place: str) -> object:
         """Return a value as JSON.  `place` names it in `problems`."""
         if _is_plain(value):
-            self.needs_tags |= not _survives_conversion(value, annotation)
             return value
-        self.needs_tags = True
         try:
             data = self._encoder.encode(value)
             self._read_back(data)
@@ -94,7 +82,7 @@ class ValueWriter:
 
 
 def _is_plain(value: Any, depth: int = 0) -> bool:
-    """Return True if formats 1 to 4 can hold the value."""
+    """Return True if the value needs no tag."""
     kind = type(value)
     if kind is str:
         return bool(value.isascii() or value.encode(errors="replace").decode() == value)
@@ -107,17 +95,8 @@ def _is_plain(value: Any, depth: int = 0) -> bool:
     return value is None or kind is bool
 
 
-def _survives_conversion(value: Value, annotation: object) -> bool:
-    if annotation is None or annotation is type(value):
-        return True
-    try:
-        return repr(read_plain(value, annotation)) == repr(value)
-    except (ValueError, msgspec.ValidationError):
-        return False
-
-
 def read_tagged(data: object, decoder: Decoder) -> Value:
-    """Restore a value of format 5, or raise RestoreError."""
+    """Restore a tagged value, or raise RestoreError."""
     if isinstance(data, dict) and _UNSTORABLE in data:
         raise RestoreError(f"a value could not be stored when this file was written: {data[_UNSTORABLE]!r:.400}")
     return decoder.decode(data)

@@ -31,7 +31,7 @@ from ..properties.history import Observe
 from ..sim.base.run_options import FULL, RunOptions
 from ..sim.base.thread_observer import ThreadObserver, observe_threads
 from ..sim.fault import draw_from_mix
-from ..sim.faults import Kill, RollingRestart
+from ..sim.faults import Kill
 from ..sim.faults.contract import Contract
 from ..sim.noise import LATENCY
 from ..sim.processes import find_process_hosts
@@ -40,7 +40,7 @@ from ..sim.recording.trace import TraceEvent
 from ..sim.scenario import Scenario
 from ..sim.scenario.intent import read_jobs
 from ..sim.schedule import UNLIMITED, Call, Inject, Noise, Place, Schedule
-from ..sim.session import Session, await_release, execute
+from ..sim.session import Session, execute
 from ..sim.trials.measurements import MeasurementCache
 from ..sim.workload.duration import await_programs, find_returned, is_server
 from .inspection.cost import is_expensive, is_protocol
@@ -72,8 +72,6 @@ __all__ = [
 _JOB_SECONDS, _JOB_WORK = 60.0, 15_000
 """The virtual seconds and the work within which the first run of a job must return."""
 
-_RELEASE_SECONDS = 600.0
-"""The least virtual seconds that a job gets in a trial, so that a short `recovery_time` does not turn a slow job into a service."""
 
 RUNS = 6
 """The number of calibration runs, and of the opening schedules of each seed."""
@@ -250,7 +248,7 @@ class Calibration:
 
     @cached_property
     def jobs(self) -> tuple[str, ...] | None:
-        """The value of `Schedule.jobs`.  Cost: one run for each version."""
+        """The value of `Schedule.jobs`.  Cost: one run, unless the scenario declares its jobs."""
         scenario = self.scenario
         if not scenario.versions:
             return None
@@ -258,7 +256,7 @@ class Calibration:
             return declared
         if not scenario._kp_draws_calls() and scenario.run_for is None:  # all its programs are meant to return
             return ()
-        return self._recall("jobs", tuple[str, ...], partial(_measure_jobs, scenario))
+        return self._recall("no jobs", tuple[str, ...], partial(_confirm_no_jobs, scenario))
 
     @cached_property
     def ordinary_work(self) -> int:
@@ -435,26 +433,15 @@ def measure_programs(scenario: type[Scenario]) -> ProgramMeasurement:
         return ProgramMeasurement(max(0.0, *times), servers)
 
 
-def _measure_jobs(scenario: type[Scenario]) -> tuple[str, ...]:
-    """Return the hosts that a version names, and whose programs return without calls or faults.  Leave out new services."""
-    jobs: set[str] = set()
-    services: set[str] = set()
-    for version in scenario.versions:
-        with closing(Session(scenario, budget=UNLIMITED, judge=False, reload=find_reloaded(scenario))) as session:
-            _try_release(session, version)
-            jobs |= session.world.membership.jobs
-            services |= session.world.membership.new_services
-    return tuple(sorted(jobs - services))
-
-
-def _try_release(session: Session, version: str) -> None:
-    """Let the first programs return, and deploy a version if it replaces one that did."""
-    world = session.world
-    last_work = world.event_log.work + _JOB_WORK
-    world.run_until(lambda: world.event_log.work >= last_work, within=_JOB_SECONDS)
-    if world.membership.find_jobs(version):
-        session.apply(Inject(world.now, RollingRestart(version=version)))
-        await_release(world, max(session.scenario.recovery_time or 0.0, _RELEASE_SECONDS))
+def _confirm_no_jobs(scenario: type[Scenario]) -> tuple[str, ...]:
+    """Return no jobs.  Raise AuthorError if a version replaces a program that returns without calls or faults."""
+    with closing(Session(scenario, budget=UNLIMITED, judge=False, reload=find_reloaded(scenario))) as session:
+        world = session.world
+        last_work = world.event_log.work + _JOB_WORK
+        world.run_until(lambda: world.event_log.work >= last_work, within=_JOB_SECONDS)
+        for version in scenario.versions:
+            world.membership.find_jobs(version)
+    return ()
 
 
 def log_uniform(random: Random, least: float, most: float) -> float:

@@ -28,8 +28,6 @@ from ..sim.apps.entry import App
 from ..sim.base.frames import is_installed
 from ..sim.base.origins import enter_project
 from ..sim.processes import ProcessProgram
-from ..sim.scenario import Scenario
-from ..sim.scenario.intent import FORMS, is_declaration
 from ..sim.scenario.settings import MARKER_SETTINGS, describe_place
 from ..testing.errors import PropertyFailedError
 from ..testing.late_changes import LateChanges
@@ -140,14 +138,6 @@ class MarkedItem:
                 place = describe_place(name)
                 advice = "" if place is None else f".  To use `{name}`, {place}"
                 raise UsageError(f"@pytest.mark.killpoint has no argument {name!r}; it has {', '.join(known)}{advice}")
-        # A scenario may use these names for attributes of its own, so its validation accepts any type.
-        if not isinstance(arguments.get("waive", ()), str | list | tuple | set | frozenset):
-            raise UsageError(f"@pytest.mark.killpoint: waive is a list of codes, and not {arguments['waive']!r}")
-        if not isinstance(arguments.get("shared_localhost"), bool | None):
-            raise UsageError(f"@pytest.mark.killpoint: shared_localhost is True or False, and not {arguments['shared_localhost']!r}")
-        for name, form in FORMS.items():
-            if arguments.get(name) is not None and not is_declaration(Scenario, name, arguments[name]):
-                raise UsageError(f"@pytest.mark.killpoint: {name} is {form}, and not {arguments[name]!r}")
         examples = arguments.get("examples", 1)
         if type(examples) is not int or examples < 1:
             raise UsageError(f"@pytest.mark.killpoint: examples is a number of runs, at least 1, and not {examples!r}")

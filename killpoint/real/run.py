@@ -141,7 +141,7 @@ def run_for_real(
         folder.mkdir(parents=True, exist_ok=True)
         if any(folder.iterdir()):
             raise FolderError(f"{folder} is not empty: give a new or empty folder for a real run")
-        codec.write(folder / SCHEDULE, schedule, scenario=scenario, strict=False)
+        codec.write(folder / SCHEDULE, schedule, strict=False)
     except OSError as error:
         raise FolderError(f"{folder} cannot be used: {error.strerror}") from None
     try:

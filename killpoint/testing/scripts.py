@@ -39,7 +39,7 @@ def save_script(path: Path, run: Record | Schedule, scenario: type[Scenario]) ->
     else:
         run = run.replace(scenario=shorten_reference(run.scenario, path))
         code = scenario.mutant(run.mutant)._kp_private_hooks().digest_shared_code()
-        codec.write(path, run, code=code, notes=note_import_path(), scenario=scenario)
+        codec.write(path, run, code=code, notes=note_import_path())
     warn_of_secret(path, find_needed_secret(run.schedule if isinstance(run, Record) else run))
 
 

@@ -42,6 +42,7 @@ class WorldConfig(msgspec.Struct, frozen=True, kw_only=True):
     repeatable_ids: tuple[str, ...] = ()
     shared_localhost: bool | None = None
     shared_tls_loads: bool | None = None
+    has_process_hosts: bool = False
     tolerated_errors: Collection[type[BaseException] | str] = NETWORK_ERRORS
     tolerated_refusals: Collection[str] = ()
     threads_must_return: bool = False

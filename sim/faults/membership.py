@@ -92,7 +92,7 @@ class RollingRestart(Fault, frozen=True):
     while, and the new one reads the old one's files.  A nonzero `duration` starts a rollback after that many seconds.  All properties must
     still hold, including progress.  Restarts that remain when the recovery phase starts happen at once.
 
-    A host of the version whose program returns is a job, such as a migration.  It runs at its turn, and the later hosts and the recovery
+    A host in the scenario's `release_jobs` is a job, such as a migration.  It runs at its turn, and the later hosts and the recovery
     phase wait for its success.  A rollback runs no job.
     """
 

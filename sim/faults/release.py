@@ -41,16 +41,14 @@ def run_job(world: FaultWorld[MachineT], machine: MachineT, version: str, cause:
 
 
 def _await_success(world: FaultWorld[MachineT], machine: MachineT) -> Iterator[float]:
-    """Wait until a job returns, or turns out to be a new service.
+    """Wait until a job returns.
 
     After any other end, its fault, its restart policy or the recovery phase starts it again.
     """
     roster = world.membership
     examined = 0
     while machine.role != REMOVED and machine.name in roster.jobs:
-        if roster.is_endless_server(machine) and roster.accept_service(machine):
-            if roster.report_guess is not None:
-                roster.report_guess(machine, "service")
+        if roster.guess is not None and roster.guess.accept_server(machine):
             return
         has_ended = not machine.alive and not machine.coming_up
         if has_ended and machine.incarnation != examined:  # the test below reads the whole history

@@ -15,6 +15,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping
 from typing import Any, Generic, Protocol, TypeVar
 
+from ..base.user_errors import AuthorError
 from .targeting import Aim, Target
 
 __all__ = ["REMOVED", "SPARE", "Hooks", "Member", "Membership", "Roster"]
@@ -57,6 +58,15 @@ class _World(Protocol[_Machine]):
     def kill(self, machine: _Machine, *, keep: str | None = None, cause: int | None = None) -> str: ...
 
 
+class JobGuess(Protocol):
+    """The guess of `session/guessed_jobs.py`.  `services` are the hosts that counted as jobs until their new programs kept serving."""
+
+    services: set[str]
+
+    def accept_server(self, machine: Any) -> bool: ...
+    def accept_stalled(self, machine: Any, seconds: float) -> bool: ...
+
+
 class Roster(Generic[_Machine]):
     """Adds, removes and upgrades the system hosts of a world, and calls the scenario's hooks for these changes."""
 
@@ -65,19 +75,15 @@ class Roster(Generic[_Machine]):
         self.jobs: frozenset[str] = frozenset()
         self.deploying = ""
         """The host whose turn it is in a release with jobs, or "" if no such release is under way."""
-        self.new_services: set[str] = set()
-        """The hosts that counted as jobs until their new programs kept serving."""
-        self.is_endless_server: Callable[[_Machine], bool] = lambda _machine: False
-        """Whether a machine serves with a program that cannot return.  A real run cannot tell."""
-        self.report_guess: Callable[[_Machine, str], None] | None = None
-        """Reports that a machine was taken for a `job` or a `service`.  It is None if the scenario declares its jobs."""
-        self._learns_jobs = False
+        self.guess: JobGuess | None = None
+        """Replaces the declaration of jobs when an older file is replayed."""
+        self._has_declared_jobs = False
         self._list_returned: Callable[[Any], Collection[str]] = lambda _world: ()
 
     def expect_jobs(self, jobs: Collection[str] | None, list_returned: Callable[[Any], Collection[str]]) -> None:
         """Set the jobs as in `Schedule.jobs`, and the function that finds the returned hosts of a world."""
         self.jobs = frozenset(jobs or ())
-        self._learns_jobs = jobs is None
+        self._has_declared_jobs = jobs is not None
         self._list_returned = list_returned
 
     def list_returned(self) -> Collection[str]:
@@ -85,29 +91,25 @@ class Roster(Generic[_Machine]):
         return self._list_returned(self.owner)
 
     def find_jobs(self, version: str) -> frozenset[str]:
-        """Return the jobs of a version.  If the schedule does not list the jobs, its hosts that have returned become jobs now."""
+        """Return the jobs of a version.  Raise AuthorError if one of its hosts has returned, and the jobs are not declared."""
         if not version or self.owner.scenario is None:
             return frozenset()
         named = frozenset(self.owner.scenario.versions[version])
-        if self._learns_jobs:
-            self.jobs |= named.intersection(self.list_returned()) - self.new_services
-        elif self.report_guess is not None:  # the search has guessed before this run
-            for name in sorted(named.intersection(self.list_returned()) - self.jobs):
-                self.report_guess(self.owner.machines[name], "service")
+        if self._has_declared_jobs:
+            return self.jobs & named
+        returned = named.intersection(self.list_returned())
+        if self.guess is not None:
+            self.jobs |= returned - self.guess.services
+        elif returned:
+            raise AuthorError(
+                f"version {version!r} replaces a program that has returned, on {', '.join(sorted(returned))}.  If that is a job, add "
+                f"`release_jobs = {sorted(returned)}` to the scenario.  If it is the placeholder of a new service, keep it running."
+            )
         return self.jobs & named
 
     def is_started_by_release(self, name: str) -> bool:
-        """Return True if a release has started a host whose program had returned, so that a script's restart has nothing left to do."""
-        is_awaited = name == self.deploying and name in self.jobs
-        return (is_awaited or name in self.new_services) and self.owner.machines[name].alive
-
-    def accept_service(self, machine: _Machine) -> bool:
-        """Count a job as a new service from now on, and return True.  A job that the schedule lists stays a job."""
-        if not self._learns_jobs or machine.name not in self.jobs:
-            return False
-        self.jobs -= {machine.name}
-        self.new_services.add(machine.name)
-        return True
+        """Return True if a release has started a job, so that a script's restart has nothing left to do."""
+        return name == self.deploying and name in self.jobs and self.owner.machines[name].alive
 
     @property
     def services(self) -> tuple[str, ...]:

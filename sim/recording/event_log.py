@@ -100,7 +100,6 @@ class EventLog:
         """The `unknown` verdict of a run that could not continue."""
         self.doubts: dict[str, Doubt] = {}
         self.seeded_keys = KeyWatch()
-        self._guesses: dict[str, tuple[str, str]] = {}
         self.certificates = CertificateDates()
         self.digest = Digest()
         self.note = self.digest.note
@@ -126,12 +125,6 @@ class EventLog:
         """Keep the first doubt of each code for the record, unless it is only advice.  Doubts do not enter the digest."""
         if self.doubts.setdefault(doubt.code, doubt).severity is Severity.ADVICE:
             self.doubts[doubt.code] = doubt
-
-    def add_guess(self, setting: str, message: str, remedy: str) -> None:
-        """Report the first guess that a setting would replace.  One doubt has all guesses, because a summary shows one for each code."""
-        self._guesses.setdefault(setting, (message, remedy))
-        messages, remedies = zip(*self._guesses.values(), strict=True)
-        self.add_doubt(Doubt("guessed-intent", Severity.ADVICE, "  ".join(messages), "  ".join(remedies)))
 
     def trace_to(self, trace: list[TraceEvent]) -> None:
         """Copy the trace so far to `trace`, and call its `append` with each further event."""

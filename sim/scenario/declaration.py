@@ -51,15 +51,15 @@ class Scenario:
         spares: The programs of hosts that run only after a fault adds them.
         versions: Alternative programs for rolling restarts, by version name and then by host name.
         release_jobs: The hosts of `versions` whose programs must return before a release continues, such as migrations.  All others are
-            services.  With None, the default, Killpoint guesses.
+            services.  With None, the default, it is an error if a version replaces a program that has returned.
         settings: The values to draw each parameter of a run from, simplest first.
         shared_localhost: Whether `localhost:PORT` reaches the host that listens on that port.  With None, the default, it does not, and
             a search in which hosts tried that in vain is `unknown`.  False accepts such attempts.
         wall_clock_start: The `datetime` or `date` at which the hosts' wall clocks start, in UTC unless it has a zone.  These clocks then
-            judge every certificate.  With None, the default, they start on 2026-01-01, and Killpoint guesses which clock has dated a
-            certificate.
+            judge every certificate.  With None, the default, they start on 2026-01-01, and the real clock judges a certificate from
+            outside the simulation.
         shared_tls_loads: Whether the certificates that a host loads into an `ssl.SSLContext` from import reach all hosts and later runs.
-            With None, the default, Killpoint guesses for each load.
+            With None, the default, they do not, and a handshake that lacks such a load is an error.
         persistence: The disk model for power losses, `"posix"` (the default) or `"ext4"`.  See docs/reference/file-system.md.
 
     Attributes: Aiming and limiting faults

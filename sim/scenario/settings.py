@@ -12,7 +12,6 @@ from typing import NamedTuple
 
 from . import Scenario
 from .attribute_use import Use, find_use, list_user_classes
-from .intent import FORMS, is_declaration
 
 __all__ = ["MARKER_SETTINGS", "Misplaced", "describe_place", "list_misplaced"]
 
@@ -101,10 +100,6 @@ def _would_change(scenario: type[Scenario], name: str, value: object) -> bool:
         return False
     if name in _OPTIONS:
         return type(value) in _OPTIONS[name].types
-    if name == "clients_under_test" and not isinstance(value, bool):
-        return False
-    if name in FORMS and not is_declaration(scenario, name, value):
-        return False
     is_method = hasattr(value, "__get__")
     if value is None or is_method or name == "name":  # many classes have a name, and it changes no result
         return False

@@ -2,7 +2,6 @@
 
 from .ending import LINGER, choose_properties
 from .players import PLAYERS, Player, ValueShrinker
-from .releases import await_release
 from .session import Session, execute, open_session, open_unjudged, run, run_with
 
 __all__ = [
@@ -11,7 +10,6 @@ __all__ = [
     "Player",
     "Session",
     "ValueShrinker",
-    "await_release",
     "choose_properties",
     "execute",
     "open_session",

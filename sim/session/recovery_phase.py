@@ -33,7 +33,6 @@ from ..workload.duration import check_returns, describe_stalled_release, find_fi
 from .ending import has_survived, list_failovers, revive_hosts, take_steps
 from .injection import has_active_faults
 from .injector import Injector
-from .releases import await_release
 
 __all__ = ["RecoveryPhase"]
 
@@ -154,9 +153,11 @@ class RecoveryPhase:
         """Let a release with jobs finish.  Hurrying it would start new code before its migration."""
         world = self._world
         seconds = self._find_deadline()
-        is_disturbed = sum(strike.struck for strike in self._injector.strikes) > 1
-        if not await_release(world, seconds, is_disturbed=is_disturbed):
-            self.unfinished = describe_stalled_release(world.membership.deploying, seconds)
+        roster = world.membership
+        while not world.run_until(lambda: not roster.deploying, within=seconds):
+            if world.stopped or roster.guess is None or not roster.guess.accept_stalled(world.machines[roster.deploying], seconds):
+                self.unfinished = describe_stalled_release(roster.deploying, seconds)
+                break
         world.end_faults()  # its rollback
 
     def recover(self, *, is_last: bool) -> None:

@@ -144,10 +144,9 @@ class Session:
             repeatable=repeatable,
             until_return=until_return,
             servers=servers,
-            reload=reload,
             jobs=jobs,
             certificates=tuple(certificates),
-        )
+        ).replace(reload=reload)
         self._kp_open(header, scenario, RunOptions(trace=trace, keep_noise=keep_noise, judge=judge))
 
     def _kp_open(self, schedule: Schedule, scenario: type[Scenario], options: RunOptions) -> None:

@@ -18,6 +18,7 @@ from ..fault import Fault
 from ..faults import PowerLoss
 from ..fs.models import LEGACY, MODELS
 from ..noise import NoiseSource
+from ..processes.program import find_process_hosts
 from ..recording.payload import copy_values
 from ..scenario import Client, Scenario, ScenarioError
 from ..scenario.hash_seed import require_hash_seed
@@ -29,7 +30,7 @@ from ..workload.clients import Clients
 from ..workload.duration import list_clients, list_returned
 from ..workload.set_ups import bind_set_ups, find_start_time
 from ..world import World
-from .releases import is_endless_server, report_guess
+from .guessed_jobs import GuessedJobs
 
 __all__ = ["build_config", "build_world", "complete_header", "find_changed_settings", "may_cut_power", "resolve_scenario"]
 
@@ -91,7 +92,8 @@ def build_config(scenario: Scenario, header: Schedule, shared: SharedState | Non
         repeatable_ids=tuple(kind.repeatable_ids),
         # A value of another type is a member of the user's own.
         shared_localhost=kind.shared_localhost,
-        shared_tls_loads=kind.shared_tls_loads if isinstance(kind.shared_tls_loads, bool) else None,
+        shared_tls_loads=kind.shared_tls_loads,
+        has_process_hosts=bool(find_process_hosts(kind)),
         tolerated_errors=scenario.tolerated_errors,
         tolerated_refusals=kind.tolerated_refusals,
         threads_must_return=hooks.threads_must_return and scenario.tolerated_errors is Scenario.tolerated_errors,
@@ -121,8 +123,7 @@ def build_world(scenario: Scenario, header: Schedule, clients: Clients, config: 
     )
     world.max_faulty = scenario._kp_limit_faulty()
     world.membership.expect_jobs(header.jobs, list_returned)
-    world.membership.is_endless_server = is_endless_server
-    if read_jobs(type(scenario)) is None and not header.until_return:
-        world.membership.report_guess = report_guess
+    if header.guesses_jobs and header.jobs is None:
+        world.membership.guess = GuessedJobs()
     clients.attach(world)
     return world

@@ -266,8 +266,6 @@ def test_under_keeps_every_parameter_of_the_schedule():
     assert Session.under(header, Register).finish().schedule == header
 
 
-
-
 def test_only_a_run_that_may_cut_the_power_pays_for_copies_of_synced_data(monkeypatch):
     monkeypatch.setattr(Fault, "registry", dict(Fault.registry))
 

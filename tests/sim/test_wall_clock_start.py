@@ -8,12 +8,10 @@ from pathlib import Path
 import pytest
 
 from killpoint import Cluster, Scenario, Schedule, app, operation
-from killpoint.explore.campaign.preflight import find_declaration_doubts
 from killpoint.explore.generate import generate
 from killpoint.sim import codec
 from killpoint.sim.cpython import openssl
-from killpoint.sim.devices.clock import EPOCH
-from killpoint.sim.scenario.intent import FORMS, list_ignored
+from killpoint.sim.scenario import ScenarioError
 from killpoint.sim.session import run
 
 START = datetime(2041, 5, 6, tzinfo=UTC)
@@ -38,7 +36,6 @@ def read_time(record):
 def test_a_saved_run_keeps_its_date(value):
     first = run(QUIET, declare(wall_clock_start=value))
     text = codec.encode(first.schedule)
-    assert "killpoint.schedule/5" in text
     again = run(codec.decode(text.encode(), "saved").schedule, declare(wall_clock_start=date(2050, 1, 1)))
     assert read_time(first) == read_time(again) == START.timestamp()
 
@@ -51,10 +48,9 @@ def test_a_script_and_a_search_have_the_date():
 
 
 @pytest.mark.parametrize("value", [date.min, date(1979, 12, 31), date(2100, 1, 1), date.max])
-def test_a_date_out_of_range_is_the_scenario_s_own_member_and_gets_advice(value):
-    scenario = declare(wall_clock_start=value)
-    assert run(QUIET, scenario).schedule.wall_clock_start is None
-    assert "1980 to 2099" in next(list_ignored(scenario))
+def test_a_date_out_of_range_is_refused(value):
+    with pytest.raises(ScenarioError, match="1980 to 2099"):
+        run(QUIET, declare(wall_clock_start=value))
 
 
 @pytest.mark.parametrize("text", ["soon", "9999-12-31"])
@@ -69,13 +65,11 @@ async def own_operation(self, client):
     pass
 
 
-@pytest.mark.parametrize("name", FORMS)
-@pytest.mark.parametrize("member", [1.5, "now", ["build"], property(id), print_time, own_operation])
-def test_a_member_of_another_form_stays_the_scenarios_own(name, member):
-    scenario = declare(**{name: member})
-    assert read_time(run(QUIET, scenario)) == EPOCH
-    severities = [doubt.severity for doubt in find_declaration_doubts(scenario) if doubt.code == "ignored-setting"]
-    assert severities == ([] if callable(member) else ["advice"])
+@pytest.mark.parametrize("name", ["wall_clock_start", "release_jobs", "shared_tls_loads", "shared_localhost", "run_for", "waive"])
+@pytest.mark.parametrize("member", [-1.5, "now", ["build"], property(id), print_time, own_operation])
+def test_a_setting_of_another_type_is_refused(name, member):
+    with pytest.raises(ScenarioError, match=f"`{name}`"):
+        run(QUIET, declare(**{name: member}))
 
 
 HANDSHAKES = """

@@ -6,7 +6,7 @@ import sys
 import pytest
 
 from killpoint.sim.scenario import ScenarioError
-from killpoint.sim.scenario.validation import list_spelling_warnings
+from killpoint.sim.scenario.settings import list_misplaced
 
 PRELUDE = """
 import random
@@ -67,10 +67,11 @@ def test_a_misplaced_setting_is_refused_with_its_place(load, source, message):
     ],
 )
 def test_an_attribute_of_the_user_is_left_alone(load, source):
-    assert list_spelling_warnings(load(f"{source}\nmachine(Shop)").Shop) == []
+    shop = load(f"{source}\nmachine(Shop)").Shop
+    assert list(list_misplaced(shop, shop)) == []
 
 
 def test_an_attribute_that_may_be_read_gets_a_warning(load):
     module = load("class Shop(Base): seed = 5\ndef pick(anything): return anything.seed\nmachine(Shop)")
-    (warning,) = list_spelling_warnings(module.Shop)
+    (warning,) = (each.describe("a scenario") for each in list_misplaced(module.Shop, module.Shop))
     assert "`seed` has no effect on a scenario" in warning

@@ -140,7 +140,7 @@ def encode_run(record: Record, scenario: type[Scenario], notes: Mapping[str, str
     if OWN_SEED is not None:
         notes = {HASH_SEED: str(OWN_SEED), **notes}
     notes = {**strike_notes(record), **note_import_path(), **notes}
-    return codec.encode(schedule, failure=failure, code=code, notes=notes, scenario=scenario, strict=path is not None)
+    return codec.encode(schedule, failure=failure, code=code, notes=notes, strict=path is not None)
 
 
 def write_failure(path: Path, record: Record, scenario: type[Scenario], notes: Mapping[str, str] = MappingProxyType({})) -> None:

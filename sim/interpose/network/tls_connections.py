@@ -12,13 +12,14 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
 
 from ...base.frames import locate_own_code
+from ...base.user_errors import AuthorError
 from ...cpython import openssl
 from ...engines.patches import Patch, Real, for_hosts_with_real, patch_each
 from ...kernel.tcp import note_http_secrets
 from ...recording.outcomes import Handling
 from ...recording.plaintext import TlsStream
 from .tls_contexts import apply_context, find_missed_load
-from .tls_dates import CALLBACK, DATE_ERRORS, NOT_YET_VALID
+from .tls_dates import CALLBACK, DATE_ERRORS
 
 if TYPE_CHECKING:
     from ...machine import Machine
@@ -89,8 +90,8 @@ def _advance(machine: Machine, real: Real, connection: ssl.SSLObject, *args: Any
     try:
         return real(connection, *args)
     except ssl.SSLError as error:
-        if advice := _describe_missed_load(machine, connection, error):
-            machine.world.errors.counts[Handling.REJECTED, advice, locate_own_code(sys._getframe())] += 1
+        if missed := _describe_missed_load(machine, connection, error):
+            _report_missed_load(machine, missed)
         if text := _describe_rejection(machine, connection, error):
             machine.world.errors.counts[Handling.REJECTED, text, locate_own_code(sys._getframe())] += 1
             if tap.received is not None:
@@ -106,7 +107,7 @@ def _advance(machine: Machine, real: Real, connection: ssl.SSLObject, *args: Any
 
 
 def _describe_missed_load(machine: Machine, connection: ssl.SSLObject, error: ssl.SSLError) -> str:
-    """Return advice if a handshake may have failed for lack of another process's load, and "" otherwise."""
+    """Return a phrase if a handshake may have failed for lack of another process's load, and "" otherwise."""
     place = ""
     if isinstance(error, ssl.SSLCertVerificationError):
         if error.verify_code not in DATE_ERRORS:
@@ -115,8 +116,18 @@ def _describe_missed_load(machine: Machine, connection: ssl.SSLObject, error: ss
         place = find_missed_load(machine, connection.context, "chain")
     if not place:
         return ""
-    problem = f"{machine.name} lacks the certificates that another host, start or run loaded at {place}"
-    return f"{problem} (that load is not shared, so load them at import or at each start, or set `shared_tls_loads = True`)"
+    return f"{machine.name} lacks the certificates that another host, start or run loaded at {place}"
+
+
+def _report_missed_load(machine: Machine, problem: str) -> None:
+    """End the run with an error, unless the scenario has declared that loads are private."""
+    world = machine.world
+    if world.config.shared_tls_loads is None:
+        remedy = "If that load runs only once, add `shared_tls_loads = True` to the scenario.  If each host loads its own, set it to False."
+        world.event_log.fail(AuthorError(f"{problem}, into a TLS context that was created at import.  {remedy}"))
+    else:
+        text = f"{problem} (that load is not shared, because `shared_tls_loads` is False)"
+        world.errors.counts[Handling.REJECTED, text, locate_own_code(sys._getframe())] += 1
 
 
 def _describe_rejection(machine: Machine, connection: ssl.SSLObject, error: ssl.SSLError) -> str:
@@ -128,10 +139,8 @@ def _describe_rejection(machine: Machine, connection: ssl.SSLObject, error: ssl.
             reason += f"; the host's date is {datetime.fromtimestamp(machine.clock.timestamp(), UTC).date()}"
             if machine.world.config.wall_clock_start is not None:
                 reason += ", from `wall_clock_start`, which a saved schedule keeps"
-            elif any(validity != "valid" for _, _, validity in machine.world.event_log.certificates.list_answers()):
-                reason += ", but the real date applies to a certificate that was dated by the real clock"
-            elif error.verify_code == NOT_YET_VALID:
-                reason += ", so set `wall_clock_start`, or create the certificate with `python -m trustme -i NAME`"
+            else:
+                reason += ", and the real date judges a certificate from outside the simulation: set `wall_clock_start` to choose one date"
         return f"{machine.name} rejected the certificate of {peer} ({reason})"
     reason = str(getattr(error, "reason", "")).lower().replace("_", " ")
     if reason == "peer did not return a certificate":

@@ -4,7 +4,6 @@ OpenSSL opens only real files, so it gets an unnamed copy.  Like other C code, i
 
 A context that was created at import is shared by all hosts and runs.  Each process therefore loads into its own *overlay* of that context,
 and its connections take their certificates from there.  With `shared_tls_loads`, a load also goes into the context itself.
-Without that setting, `once_guards.py` guesses.
 """
 
 from __future__ import annotations
@@ -33,7 +32,6 @@ from ..escapes import is_importing_package
 from ..filesystem.files import files_of, is_real
 from ..filesystem.listing import list_real
 from ..filesystem.project_overlay import make_absolute
-from .once_guards import runs_once
 
 if TYPE_CHECKING:
     from ...machine import Machine
@@ -50,9 +48,7 @@ _extended: WeakSet[ssl.SSLContext] = WeakSet()
 
 _Kind = Literal["chain", "trust"]
 _private_loads: WeakKeyDictionary[ssl.SSLContext, set[tuple[_Kind, str]]] = WeakKeyDictionary()
-"""The places at which any process has loaded only into its overlay.  They span runs, so only reports may use them."""
-_guessed_loads: WeakKeyDictionary[ssl.SSLContext, str] = WeakKeyDictionary()
-"""The place of the first load that a guess has shared.  Each later run depends on it, and has to report that."""
+"""The places at which any process has loaded only into its overlay.  They span runs, so only reports and errors may use them."""
 
 
 @dataclass
@@ -153,14 +149,10 @@ def _find_loaded(machine: Machine, context: ssl.SSLContext) -> _Loaded:
 
 
 def _decide_sharing(machine: Machine, context: ssl.SSLContext, loaded: _Loaded, kind: _Kind) -> bool:
-    """Return True if the running load into a shared context is one that no other process will repeat.  Otherwise note its place."""
+    """Return True if the running load into a shared context reaches all hosts.  Otherwise note its place."""
     if not loaded.is_shared:
         return False
-    declared = machine.world.config.shared_tls_loads
-    if declared:
-        return True
-    if declared is None and runs_once(sys._getframe(), context, is_app=files_of(machine).is_app):
-        _guessed_loads.setdefault(context, locate_own_code(sys._getframe()))
+    if machine.world.config.shared_tls_loads:
         return True
     load = kind, locate_own_code(sys._getframe())
     loaded.private_loads.add(load)
@@ -287,10 +279,6 @@ def _read_store(machine: Machine, real: Real, context: ssl.SSLContext, /, *args:
 
 def apply_context(machine: Machine, connection: ssl.SSLObject) -> None:
     """Give a connection the certificates that this process has loaded into its context, and the new files of each `capath`."""
-    place = _guessed_loads.get(connection.context)
-    if place is not None and not machine.world.config.shared_tls_loads:
-        message = f"Killpoint guessed that the TLS load at {place} runs only once, and shared it with all hosts and runs."
-        machine.world.event_log.add_guess("shared_tls_loads", message, "Set `shared_tls_loads`, or load the certificates at import.")
     loaded = _find_loaded(machine, connection.context)
     _scan_folders(machine, loaded.overlay or connection.context, loaded)
     if loaded.overlay is not None:

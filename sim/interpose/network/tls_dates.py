@@ -1,11 +1,10 @@
-"""Correct OpenSSL's check of dates for the certificates that were dated by the real clock; see `recording/certificates.py`.
+"""Correct OpenSSL's check of dates for the certificates from outside the simulation; see `recording/certificates.py`.
 
 OpenSSL verifies at the host's time.  The callback changes only the result for a date, so signatures, trust and names are checked as usual.
 """
 
 from __future__ import annotations
 
-from datetime import UTC, datetime, timedelta
 from functools import cache, partial
 from typing import TYPE_CHECKING, Any
 
@@ -13,7 +12,7 @@ from cryptography.hazmat.bindings import _rust
 
 from ...cpython import openssl
 from ...engines.patches import Real
-from ...recording.certificates import Period, Validity
+from ...recording.certificates import Period
 from .. import current as running
 from ..native import in_place
 
@@ -45,33 +44,20 @@ def _correct(check: int, error: int) -> int:
     if dates is None:
         return error
     period = Period(*dates)
-    read_real_time = partial(_read_first_use, period, openssl.identify_certificate(check))
-    certificates, now = machine.world.event_log.certificates, machine.clock.timestamp()
-    validity = certificates.judge(period, now, read_real_time)
-    if validity is not None:
-        _report_guess(machine, period, "real", validity, period.judge(now))
-    elif not certificates.is_signed(period):
-        _report_guess(machine, period, "host's", period.judge(now), period.judge(read_real_time()))
+    certificates = machine.world.event_log.certificates
+    if certificates.is_simulated(period, machine.clock.timestamp(), has_processes=machine.world.config.has_process_hosts):
+        return error
+    validity = certificates.judge(period, partial(_read_first_use, period, openssl.identify_certificate(check)))
     if validity == "expired":
         return _LIST_EXPIRED if is_list else _EXPIRED
     return _OK if validity == "valid" else error
-
-
-def _report_guess(machine: Machine, period: Period, clock: str, chosen: Validity, other: Validity) -> None:
-    """Report the choice of a clock, if only one of the two accepts the period."""
-    if (chosen == "valid") == (other == "valid"):
-        return
-    end = datetime(1970, 1, 1, tzinfo=UTC) + timedelta(seconds=period.end)
-    result = chosen.replace("-", " ")
-    message = f"Killpoint guessed that the {clock} clock judges a certificate that ends on {end.date()}, so it was {result}."
-    machine.world.event_log.add_guess("wall_clock_start", message, "Set `wall_clock_start`, so that only the hosts' clocks count.")
 
 
 def _sign(start_name: str, end_name: str, machine: Machine, real: Real, /, *args: Any, **kwargs: Any) -> Any:
     signed = real(*args, **kwargs)
     start, end = getattr(signed, start_name), getattr(signed, end_name)
     period = Period(int(start.timestamp()), int(end.timestamp()))
-    machine.world.event_log.certificates.note_signed(period, machine.clock.timestamp())
+    machine.world.event_log.certificates.note_signed(period)
     return signed
 
 

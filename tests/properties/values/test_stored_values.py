@@ -27,7 +27,7 @@ def schedule_of(*items):
 
 
 def read_back(schedule, scenario=None):
-    return codec.decode(codec.encode(schedule, scenario=scenario).encode(), "file", scenario).schedule
+    return codec.decode(codec.encode(schedule).encode(), "file", scenario).schedule
 
 
 def replace_class(value):

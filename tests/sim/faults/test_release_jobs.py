@@ -1,6 +1,7 @@
 """A release runs a job at its turn, and waits for its success."""
 
 import json
+import re
 import sys
 
 import pytest
@@ -11,6 +12,7 @@ from killpoint.cli import main
 from killpoint.explore.generate import generate
 from killpoint.properties import Durable, Status
 from killpoint.sim import codec
+from killpoint.sim.base.user_errors import AuthorError
 from killpoint.sim.session import run
 
 DEPLOY = Inject(1.0, faults.RollingRestart(version="v2", gap=0.1))
@@ -48,11 +50,19 @@ def declare(job=migrate, first=prepare, **settings):
             return await client.request("db", "list", timeout=1.0)
 
     hosts = {"before": serve, "job": first, "after": serve}
-    return type("Release", (Release,), {"hosts": hosts, "versions": {"v2": {"job": job}}, "outsiders": {"db": serve}, **settings})
+    members = {"hosts": hosts, "versions": {"v2": {"job": job}}, "outsiders": {"db": serve}, "release_jobs": ["job"]}
+    return type("Release", (Release,), members | settings)
 
 
 def play(scenario, *actions, **header):
     return run(Schedule("Release", 1, actions, **header), scenario)
+
+
+def replay_older_file(*programs):
+    """Replay a deployment as a script of 0.12.0 saved it without `release_jobs`."""
+    stored = json.loads(codec.encode(Schedule("Release", 1, (DEPLOY,)))) | {"format": "killpoint.schedule/1", "jobs": None}
+    scenario = declare(*programs, release_jobs=None, properties=(), recovery_time=10)
+    return run(codec.decode(json.dumps(stored).encode(), "file").schedule, scenario)
 
 
 def list_steps(record):
@@ -125,14 +135,9 @@ def test_a_file_keeps_its_jobs(jobs, actions):
     assert codec.decode(codec.encode(Schedule("Release", 1, actions, jobs=jobs)).encode(), "file").schedule.jobs == jobs
 
 
-@pytest.mark.parametrize("actions", [(), (DEPLOY,)])
-def test_a_schedule_without_jobs_omits_the_field_that_earlier_releases_refuse(actions):
-    assert "jobs" not in json.loads(codec.encode(Schedule("Release", 1, actions, jobs=())))
-
-
 def test_a_file_without_jobs_leaves_a_returned_host_to_the_recovery_phase():
     stored = json.loads(codec.encode(Schedule("Release", 1, (DEPLOY,), budget="unlimited")))
-    del stored["jobs"]
+    stored["format"] = "killpoint.schedule/1"
     record = run(codec.decode(json.dumps(stored).encode(), "file").schedule, declare(prepare))
     assert list_steps(record) == "exit job, restart before, restart after, restart job, exit job"
 
@@ -197,17 +202,6 @@ def test_a_listed_job_never_becomes_a_service(program):
     assert play(declare(program, properties=(), recovery_time=10), DEPLOY, jobs=("job",)).status is Status.UNKNOWN
 
 
-def test_a_script_warns_if_a_new_service_may_be_a_job_that_retries():
-    record = play(declare(retry_forever, properties=(), recovery_time=10), DEPLOY)
-    assert [(doubt.code, doubt.severity) for doubt in record.doubts] == [("host-exited", "warning")]
-
-
-@pytest.mark.medium
-def test_one_release_can_have_a_job_and_a_new_service():
-    scenario = declare(hosts={"new": prepare, "job": prepare}, versions={"v2": {"new": serve, "job": migrate}})
-    assert generate(scenario, 0, 0).jobs == ("job",)
-
-
 async def await_lock(host):
     while "unlocked" not in await host.request("db", "list", timeout=1.0):  # noqa: ASYNC110  # it polls another host
         await trio.sleep(1)
@@ -237,13 +231,7 @@ async def start_worker(host):
     ],
 )
 def test_a_job_that_hangs_is_not_taken_for_a_service(first, program, status):
-    assert play(declare(program, first, properties=(), recovery_time=10), DEPLOY).status is status
-
-
-def test_advice_about_one_service_does_not_hide_the_warning_about_another():
-    programs = {"server": listen, "job": retry_forever}
-    scenario = declare(hosts=dict.fromkeys(programs, prepare), versions={"v2": programs}, properties=(), recovery_time=10)
-    assert [doubt.severity for doubt in play(scenario, DEPLOY).doubts] == ["warning"]
+    assert replay_older_file(program, first).status is status
 
 
 async def write_report(host):
@@ -286,13 +274,13 @@ async def exit_when_unlocked(host):
     ],
 )
 def test_only_an_endless_worker_is_a_service_without_traffic(first, program, status):
-    assert play(declare(program, first, properties=(), recovery_time=10), DEPLOY).status is status
+    assert replay_older_file(program, first).status is status
 
 
 @pytest.mark.parametrize("source", ["while True: time.sleep(50)", "async def f():\n while True: await asyncio.sleep(50)\nasyncio.run(f())"])
 def test_an_app_can_be_a_worker_without_traffic(tmp_path, source):
     (tmp_path / "worker.py").write_text(f"import asyncio, time\n{source}")
-    assert play(declare(app(tmp_path / "worker.py"), properties=(), recovery_time=10), DEPLOY).status is Status.VALID
+    assert replay_older_file(app(tmp_path / "worker.py")).status is Status.VALID
 
 
 @pytest.mark.parametrize("program", [serve, listen, retry_forever, report_forever])
@@ -309,15 +297,22 @@ def test_a_search_takes_the_declared_jobs(jobs, program, status):
     assert (record.status, record.schedule.jobs, record.doubts) == (status, jobs, ())
 
 
-@pytest.mark.parametrize(("program", "jobs"), [(serve, None), (serve, ()), (listen, None), (await_lock, None), (await_lock, ("job",))])
-def test_a_guess_names_the_declaration(program, jobs):
-    (doubt,) = play(declare(program, properties=(), recovery_time=10), DEPLOY, jobs=jobs).doubts
-    assert "`release_jobs`" in doubt.remedy
-    assert not doubt.prevents_pass(strict=True)
+@pytest.mark.parametrize("start", [lambda scenario: play(scenario, DEPLOY), lambda scenario: generate(scenario, 0, 0)])
+def test_an_undeclared_job_is_an_error_with_the_line_to_add(start):
+    with pytest.raises(AuthorError, match=re.escape("add `release_jobs = ['job']`")):
+        start(declare(release_jobs=None))
 
 
-def test_a_job_that_returns_needs_no_declaration():
-    assert not play(declare(), DEPLOY).doubts
+def test_a_release_of_services_needs_no_declaration():
+    assert play(declare(serve, serve, release_jobs=None), DEPLOY).status is Status.VALID
+
+
+@pytest.mark.parametrize(("program", "doubts"), [(migrate, []), (serve, ["guessed-intent"]), (retry_forever, ["guessed-intent"])])
+def test_an_older_file_with_undeclared_jobs_replays_also_after_it_is_saved_again(program, doubts):
+    record = replay_older_file(program)
+    assert (record.status, [doubt.code for doubt in record.doubts]) == (Status.VALID, doubts)
+    saved = codec.decode(codec.encode(record.schedule).encode(), "file").schedule
+    assert run(saved, declare(program, release_jobs=None, properties=(), recovery_time=10)).digest == record.digest
 
 
 async def lock_with_heartbeat(host):
@@ -354,7 +349,7 @@ async def work_with_helper(host):
     [(lock_with_heartbeat, "unknown"), (start_lock_and_heartbeat, "unknown"), (start_workers, "valid"), (work_with_helper, "valid")],
 )
 def test_the_main_task_distinguishes_a_worker_from_a_job_with_a_heartbeat(program, status):
-    assert play(declare(program, properties=(), recovery_time=10), DEPLOY).status == status
+    assert replay_older_file(program).status == status
 
 
 BEATING = """
@@ -375,4 +370,4 @@ time.sleep({})
 @pytest.mark.parametrize(("seconds", "status"), [(3, Status.VALID), (1e6, Status.UNKNOWN)])
 def test_a_signal_handler_and_a_heartbeat_do_not_excuse_an_app(tmp_path, process, seconds, status):
     (tmp_path / "job.py").write_text(BEATING.format(seconds))
-    assert play(declare(app(tmp_path / "job.py", process=process), properties=(), recovery_time=10), DEPLOY).status is status
+    assert replay_older_file(app(tmp_path / "job.py", process=process)).status is status

@@ -12,6 +12,8 @@ from killpoint import Scenario
 from killpoint.report.failures.notes import note_lines
 from killpoint.sim import codec
 from killpoint.sim.cpython import openssl
+from killpoint.sim.devices.clock import EPOCH
+from killpoint.sim.recording.certificates import CertificateDates, Period
 from killpoint.sim.schedule import Schedule
 from killpoint.sim.session import run
 
@@ -63,20 +65,35 @@ def test_a_certificate_lasts_for_the_search_that_has_accepted_it(run_on):
     assert run_on(TODAY + 2 * DAY, QUIET, declare(TODAY, TODAY + DAY)).failure is not None
 
 
-def test_a_run_without_real_dates_stores_nothing():
-    assert "certificates" not in codec.encode(run(QUIET, declare(None, None)).schedule)
-
-
 def test_a_malformed_answer_is_refused_with_its_line():
     text = codec.encode(QUIET.replace(certificates=((1, 2, "good"),)))
     with pytest.raises(codec.ScheduleError, match=r'line \d+: "certificates"'):
         codec.decode(text.encode(), "saved")
 
 
-@pytest.mark.parametrize(("start", "end", "passes"), [("13:14", "13:14", False), ("00:02", "12:02", True), ("23:57", "00:02", True)])
-def test_a_start_on_the_day_before_the_runs_is_backdated_unless_it_fits_a_process(run_on, start, end, passes):
-    scenario = declare(datetime.fromisoformat(f"2025-12-31T{start}Z"), datetime.fromisoformat(f"2026-12-31T{end}Z"))
-    assert (run_on(TODAY, QUIET, scenario).failure is None) == passes
+@pytest.mark.parametrize(
+    ("start", "has_processes", "is_simulated"),
+    [
+        (EPOCH - 86_401, True, False),
+        (EPOCH - 86_400, True, True),
+        (EPOCH + 5, True, True),
+        (EPOCH + 11, True, False),
+        (EPOCH, False, False),
+    ],
+)
+def test_a_process_may_have_created_a_certificate_that_starts_in_simulated_time(start, has_processes, is_simulated):
+    assert CertificateDates().is_simulated(Period(start, start + 10**6), EPOCH + 10, has_processes=has_processes) == is_simulated
+
+
+def test_the_clock_of_a_host_judges_what_a_host_has_signed(run_on):
+    def program(host):
+        now = datetime.now(UTC)
+        declare(now, now + DAY).hosts["a"](host)
+
+    scenario = type("Issuing", (Scenario,), {"hosts": {"a": program}, "run_for": 1})
+    record = run_on(TODAY, QUIET, scenario)
+    assert record.failure is None
+    assert [validity for _, _, validity in record.schedule.certificates] == ["valid"]  # only the authority's
 
 
 @pytest.mark.parametrize("seed", range(20))
@@ -89,21 +106,12 @@ def test_only_a_declared_clock_judges_any_period(run_on, seed):
     assert record.doubts == record.schedule.certificates == ()
 
 
-@pytest.mark.parametrize(
-    ("start", "end", "clock", "passes"),
-    [
-        (TODAY, TODAY + DAY, "real", True),
-        (None, TODAY - DAY, "real", False),
-        (None, datetime(2026, 3, 1, tzinfo=UTC), "host's", True),
-        (datetime(2026, 6, 1, tzinfo=UTC), None, "host's", False),
-    ],
-)
-def test_a_guess_between_clocks_that_disagree_is_reported(run_on, start, end, clock, passes):
+@pytest.mark.parametrize("start", [None, *(datetime.fromisoformat(f"{day}T00:00Z") for day in ("2025-12-31", "2026-01-01", "2026-06-01"))])
+@pytest.mark.parametrize(("end", "passes"), [(datetime(2027, 3, 4, tzinfo=UTC), False), (datetime(2027, 3, 5, tzinfo=UTC), True)])
+def test_the_real_clock_judges_a_certificate_from_outside_however_round_its_dates(run_on, start, end, passes):
     record = run_on(TODAY, QUIET, declare(start, end))
-    (doubt,) = record.doubts
-    assert f"the {clock} clock" in doubt.message
-    assert "`wall_clock_start`" in doubt.remedy
-    assert any("guessed" in line for line in note_lines(record)) != passes
+    assert (record.failure is None) == passes
+    assert ("`wall_clock_start`" in "".join(note_lines(record))) != passes
 
 
 def test_clocks_that_agree_need_no_declaration(run_on):

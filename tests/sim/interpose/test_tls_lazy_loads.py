@@ -1,4 +1,4 @@
-"""A lazy load into a shared context serves later runs, or the report says that it does not."""
+"""A lazy load into a shared context serves later runs only if the scenario declares that."""
 
 import ssl
 from contextlib import suppress
@@ -8,6 +8,7 @@ import trustme
 
 from killpoint import Scenario, Schedule
 from killpoint.report.failures.notes import note_lines
+from killpoint.sim.base.user_errors import AuthorError
 from killpoint.sim.cpython import openssl
 from killpoint.sim.session import run
 
@@ -59,9 +60,16 @@ def play(ends, prepare, **settings):
 
 
 @pytest.mark.parametrize("prepare", [Lazy.return_early, Lazy.call_helper])
-def test_a_flag_in_the_holder_of_the_context_shares_the_load(prepare):
+def test_a_load_that_runs_once_needs_the_declaration(prepare):
     ends = create_ends()
-    assert [play(ends, prepare).failure for _ in range(2)] == [None, None]
+    assert play(ends, prepare).failure is None
+    with pytest.raises(AuthorError, match="`shared_tls_loads = True`"):
+        play(ends, prepare)
+
+
+def test_loads_at_each_start_need_no_declaration():
+    ends = create_ends()
+    assert [play(ends, Lazy.load).failure for _ in range(2)] == [None, None]
 
 
 @pytest.mark.parametrize("loaded", [0, 1])
@@ -75,18 +83,11 @@ def test_the_load_of_a_registered_object_stays_private_and_is_reported(loaded):
 
     before = play(ends, bool)
     assert play(ends, prepare).failure is None
-    after = play(ends, bool)
+    after = play(ends, bool, shared_tls_loads=False)
     assert after.failure is not None
     assert after.digest == before.digest
     assert "not shared" in "".join(note_lines(after))
     assert "not shared" not in "".join(note_lines(before))
-
-
-def test_each_run_that_depends_on_a_guessed_load_reports_it():
-    ends = create_ends()
-    for _ in range(2):
-        (doubt,) = play(ends, Lazy.return_early).doubts
-        assert "`shared_tls_loads`" in doubt.remedy
 
 
 @pytest.mark.parametrize("shared", [False, True])

@@ -55,7 +55,8 @@ class Regressions:
         self._config = config
         self._options = config.options
         self._reporter = Reporter(kind.scenario, config.options, config.name)
-        self._key = f"{codec.FORMAT} {kind.__module__} {config.name} {kind.scenario.label()} {kind.mutant} {kind.budget}".encode()
+        # Hypothesis's database stores failures under this key, so it does not follow the format of the files.
+        self._key = f"killpoint.schedule/1 {kind.__module__} {config.name} {kind.scenario.label()} {kind.mutant} {kind.budget}".encode()
         self._key += b" ext4" if kind.scenario.persistence == EXT4 else b""
         self.doubts: list[Doubt] = []
         self.checks = Ledger()

@@ -1,10 +1,7 @@
-"""Wait for a release, and distinguish its jobs from its new services.
+"""Replay the deployments that scripts of 0.12.0 and earlier saved without `release_jobs`.
 
-A scenario declares its jobs in `release_jobs`.  The guess in this module serves those that do not, and is reported when it decides.
-
-Both have a program in `hosts` that returns.  A search classifies them once, in a deployment without other faults, and lists the jobs in each
-schedule.  So a job that hangs because of a fault stays a job.  A script classifies them as it runs, because a trial would repeat the side
-effects of its programs.
+Such a file does not say which hosts were jobs.  Its run took each host that had returned for a job, until the new program looked like a
+service.  The replay must decide in the same way, so this module does not change.  No new run uses it.
 """
 
 from __future__ import annotations
@@ -20,49 +17,45 @@ from ..cpython.bytecode import can_return
 from ..engines.waits import Wait
 from ..machine import Machine
 from ..workload.duration import awaits_requests
-from ..world import World
 
-__all__ = ["await_release", "is_endless_server", "report_guess"]
+__all__ = ["GuessedJobs"]
 
 _EXITS = frozenset({"exit", "_exit", "quit", "SystemExit"})
-_REMEDY = "List the jobs in `release_jobs`, which may be empty, and keep the placeholder of each service running."
 
 
-def report_guess(machine: Machine, kind: str) -> None:
-    """Report that a host was taken for a `job` or a `service`."""
-    message = f"Killpoint guessed that {machine.name} is a {kind}, after its program had returned."
-    machine.world.event_log.add_guess("release_jobs", message, _REMEDY)
+class GuessedJobs:
+    """The guesses of one run."""
 
+    def __init__(self) -> None:
+        self.services: set[str] = set()
 
-def is_endless_server(machine: Machine) -> bool:
-    """Return True if a host waits for requests in a function that cannot return."""
-    if not machine.alive or not awaits_requests(machine):
-        return False
-    program = machine.program
-    while isinstance(program, partial):
-        program = program.func
-    return (isfunction(program) or ismethod(program)) and not can_return(program.__code__)
-
-
-def await_release(world: World, seconds: float, *, is_disturbed: bool = False) -> bool:
-    """Wait for the end of a release, and return False if it stalls.  Each new service may take another `seconds`.
-
-    `is_disturbed` means that other faults were injected, which may have kept a job from returning.
-    """
-    roster = world.membership
-    while not world.run_until(lambda: not roster.deploying, within=seconds):
-        machine = world.machines[roster.deploying]
-        if world.stopped:
+    def accept_server(self, machine: Machine) -> bool:
+        """Take a job for a service and return True, if it waits for requests in a function that cannot return."""
+        if not machine.alive or not awaits_requests(machine):
             return False
-        is_like_service = _keeps_serving(world, machine, seconds / 2) and not _is_like_job(machine)
-        if not is_like_service or not roster.accept_service(machine):
-            if roster.report_guess is not None and machine.name in roster.jobs:
-                roster.report_guess(machine, "job")
+        program = machine.program
+        while isinstance(program, partial):
+            program = program.func
+        if not (isfunction(program) or ismethod(program)) or can_return(program.__code__):
             return False
-        severity = Severity.ADVICE if awaits_requests(machine) and not is_disturbed else Severity.WARNING
-        message = f"The first program of {machine.name} returned, but its new one kept working, so it was taken for a new service."
-        world.event_log.add_doubt(Doubt("host-exited", severity, message, _REMEDY))
-    return True
+        return self._accept(machine)
+
+    def accept_stalled(self, machine: Machine, seconds: float) -> bool:
+        """Take a job for a service and return True, if it has kept serving while the release waited for `seconds`."""
+        if not _keeps_serving(machine, seconds / 2) or _is_like_job(machine):
+            return False
+        return self._accept(machine)
+
+    def _accept(self, machine: Machine) -> bool:
+        roster = machine.world.membership
+        if machine.name not in roster.jobs:
+            return False
+        roster.jobs -= {machine.name}
+        self.services.add(machine.name)
+        message = f"This file was saved without `release_jobs`, and its run guessed that {machine.name} is a new service."
+        remedy = "Keep the placeholder of each service running, and save the run again."
+        machine.world.event_log.add_doubt(Doubt("guessed-intent", Severity.NOTE, message, remedy))
+        return True
 
 
 def _is_like_job(machine: Machine) -> bool:
@@ -97,11 +90,11 @@ def _can_end(wait: Wait, waits: Sequence[Wait]) -> bool:
     return not awaited or any(_can_end(other, others) for other in awaited)
 
 
-def _keeps_serving(world: World, machine: Machine, seconds: float) -> bool:
+def _keeps_serving(machine: Machine, seconds: float) -> bool:
     """Return True if a program has run for `seconds`, and waits for requests, has sent one in that time, or cannot end."""
     if not machine.alive or machine.clock.timestamp() - machine.began < seconds:
         return False
-    if awaits_requests(machine) or world.now - machine.asked_at < seconds:
+    if awaits_requests(machine) or machine.world.now - machine.asked_at < seconds:
         return True
     return _is_endless_worker(machine)
 
