@@ -69,9 +69,7 @@ def test_deletion_alone_removes_the_actions_before_a_fault_that_chooses():
         assert Shrinker(Five, shrunk.record).shrink().schedule == shrunk.schedule
 
 
-def test_only_a_key_needs_the_newer_format_and_a_bad_one_is_refused():
-    assert "schedule/1" in codec.encode(Schedule("Five", 0, (KILL,)))
+def test_a_bad_key_is_refused():
     text = codec.encode(Schedule("Five", 0, pin_choices([KILL])))
-    assert "schedule/3" in text
     with pytest.raises(codec.ScheduleError, match="action 0: choice_key is 'x'"):
         codec.decode(text.replace('"choice_key": 0', '"choice_key": "x"').encode(), "file")

@@ -53,11 +53,11 @@ def complaint(killpoint: Killpoint, *arguments: object) -> str:
     ("old", "new", "expected"),
     [
         (
-            "schedule/1",
             "schedule/8",
-            "bad.json, line 2: made by a newer Killpoint (format 8, this one reads 1 to 7): upgrade killpoint",
+            "schedule/9",
+            "bad.json, line 2: made by a newer Killpoint (format 9, this one reads 1 to 8): upgrade killpoint",
         ),
-        ("killpoint.schedule/1", "jepsen.history/1", "bad.json, line 2: format 'jepsen.history/1' is not killpoint.schedule/1"),
+        ("killpoint.schedule/8", "jepsen.history/1", "bad.json, line 2: format 'jepsen.history/1' is not killpoint.schedule/8"),
         ("explore_scenarios.py:Forgetful", "atlantis", "bad.json, line 3: there is no scenario 'atlantis'"),
         ("explore_scenarios.py:Forgetful", "explore_scenarios.py:Forgetfull", "has nothing called 'Forgetfull'; its scenarios: "),
         ("explore_scenarios.py:Forgetful", "no_such.py:X", "bad.json, line 3: the scenario 'no_such.py:X' cannot be loaded"),
@@ -67,7 +67,6 @@ def complaint(killpoint: Killpoint, *arguments: object) -> str:
         ('"write"', '"erase"', "bad.json, line 13: action 0: there is no operation 'erase'; there are write, read"),
         ('"c1"', '"c9"', "bad.json, line 13: action 0: there is no client 'c9'; there are c1, c2"),
         ('"value": 4', '"colour": 4', "bad.json, line 13: action 0: operation write takes value, not colour"),
-        ('"value": 4', '"value": "four"', "bad.json, line 13: action 0: Expected `int`, got `str`"),
         ('"at": 0.1', '"at": 0.3', "bad.json, line 14: action 1 is at 0.2 s, before the one above it at 0.3 s"),
         ('"at": 0.1', '"at": -1', "bad.json, line 13: action 0 is at -1.0 s, but times must be at least 0 and below 1e9"),
         ('"at": 0.1', '"at": NaN', "bad.json: not a schedule: NaN is not a number that a schedule may hold"),

@@ -114,7 +114,7 @@ def test_an_older_file_keeps_its_meaning_and_the_manual_cleans_it(project):
     codec.write(old, filed.schedule.replace(scenario=f"{project}/shared_shop.py:Shop"), failure=filed.failure, code=code, notes=notes)
     assert not has_code_changed(codec.read(old), scenario)
     assert "BLUEBIRD" in describe_doubts(old, scenario)
-    page = (Path(__file__).parents[2] / "docs/reference/schedules.md").read_text()
+    page = (Path(__file__).parents[2] / "CHANGELOG.md").read_text()
     subprocess.run([sys.executable, "-", old], input=re.search(r"(?s)<<'END'\n(.*?)\nEND", page)[1], text=True, check=True)
     cleaned = codec.read(old)
     assert (cleaned.schedule, cleaned.failure.digest, cleaned.code) == (filed.schedule, filed.failure.digest, "")

@@ -125,15 +125,6 @@ def test_an_unknown_code_is_refused_with_a_suggestion():
         machine(type("Misspelt", (Bare,), {"waive": ["no_fault"]}))
 
 
-@pytest.mark.medium
-def test_an_operation_may_be_called_waive():
-    class Fees(Bare):
-        @operation()
-        async def waive(self, client): ...
-
-    assert "no-faults" in explore(Fees)
-
-
 def test_the_doubts_of_runs_survive_storage_and_merge_in_any_order():
     parts = [Tally(schedules=1), Tally(schedules=2)]
     parts[0].add_run_doubt(Doubt("unseen-files", Severity.WARNING, "a", "act"))

@@ -164,7 +164,6 @@ def test_a_saved_argument_keeps_its_value_when_its_strategy_changes():
         return Painting
 
     fail(build(list(Colour)))
-    assert json.loads(find_file().read_text())["format"] == "killpoint.schedule/5"
     assert "paint fails" in fail(build(list(Colour)[::-1]), {"replay": find_file()})
 
 

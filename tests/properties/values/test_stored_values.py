@@ -58,8 +58,7 @@ def test_an_annotation_does_not_change_an_argument(annotation, value):
 
 
 def test_only_files_with_new_types_have_the_new_formats():
-    for value, schedule_format, history_version in [((1, "a", float("inf")), 1, 1), (b"a", 5, 1), (UUID(int=1), 5, 2)]:
-        assert f"killpoint.schedule/{schedule_format}" in codec.encode(schedule_of(value))
+    for value, history_version in [((1, "a", float("inf")), 1), (b"a", 1), (UUID(int=1), 2)]:
         assert b'"version":%d' % history_version in encode_history([Invoke(0, 0, "c1", 0, "write", value)])
 
 

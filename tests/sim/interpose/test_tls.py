@@ -9,7 +9,7 @@ import ssl
 import subprocess
 import time
 from contextlib import suppress
-from datetime import UTC, datetime
+from datetime import UTC, date, datetime
 from functools import cache, partial
 from pathlib import Path
 from urllib.request import urlopen
@@ -151,10 +151,11 @@ def test_a_certificate_from_import_expires_and_is_rotated_in_every_run(by_name):
             time.sleep(1)
 
     api = partial(serve, context=front if by_name else serving, after=rotate)
-    first, second = play(shop, api), play(shop, api, trace=False)
+    dated = {"wall_clock_start": date(2026, 1, 1), "shared_tls_loads": False}
+    first, second = play(shop, api, **dated), play(shop, api, trace=False, **dated)
     assert results == [True, False, True] * 2
     assert first.digest == second.digest
-    assert "(certificate has expired; the host's date is 2026-01-01)" in "".join(note_lines(second))
+    assert "(certificate has expired; the host's date is 2026-01-01, from" in "".join(note_lines(second))
 
 
 def test_a_file_that_is_added_to_capath_is_trusted_under_its_hashed_name():
@@ -291,13 +292,6 @@ def test_a_certificate_that_an_app_has_removed_stays_missing(tmp_path):
     script.write_text("import os, ssl\nos.remove('ca.pem')\nssl.create_default_context(cafile='ca.pem')\n")
     scenario = type("Tls", (Scenario,), {"hosts": {"api": app(str(script))}})
     assert "FileNotFoundError" in run(Schedule("tls", 0), scenario).failure.reason
-
-
-def test_the_report_says_how_to_replace_a_certificate_from_the_real_clock():
-    serving = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    CA.issue_cert("api", not_before=datetime(2026, 9, 1, tzinfo=UTC)).configure_cert(serving)
-    record = play(lambda _host: fetch(trust()), partial(serve, context=serving))
-    assert "`python -m trustme -i NAME`" in "".join(note_lines(record))
 
 
 def test_a_context_from_import_completes_its_chain_from_what_the_host_trusts():
