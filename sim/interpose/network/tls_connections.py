@@ -108,11 +108,11 @@ def _advance(machine: Machine, real: Real, connection: ssl.SSLObject, *args: Any
 
 def _describe_missed_load(machine: Machine, connection: ssl.SSLObject, error: ssl.SSLError) -> str:
     """Return a phrase if a handshake may have failed for lack of another process's load, and "" otherwise."""
-    place = ""
+    place, reason = "", str(getattr(error, "reason", ""))
     if isinstance(error, ssl.SSLCertVerificationError):
         if error.verify_code not in DATE_ERRORS:
             place = find_missed_load(machine, connection.context, "trust")
-    elif any(part in str(getattr(error, "reason", "")) for part in _CHAIN_ERRORS):
+    elif "EXPIRED" not in reason and any(part in reason for part in _CHAIN_ERRORS):
         place = find_missed_load(machine, connection.context, "chain")
     if not place:
         return ""

@@ -38,8 +38,8 @@ REPLY = b"HTTP/1.0 200 OK\r\nContent-Length: 4\r\n\r\npaid"
 URL = "https://api/pay"
 
 
-def play(shop, api, *, trace=True, **others):
-    scenario = type("Tls", (Scenario,), {"hosts": {"api": api, "shop": shop, **others}, "calm": 20.0})
+def play(shop, api, *, trace=True, settings=None, **others):
+    scenario = type("Tls", (Scenario,), {"hosts": {"api": api, "shop": shop, **others}, "calm": 20.0, **(settings or {})})
     record = run(Schedule("tls", 0), scenario, trace=trace)
     assert record.failure is None, record.failure
     return record
@@ -151,8 +151,8 @@ def test_a_certificate_from_import_expires_and_is_rotated_in_every_run(by_name):
             time.sleep(1)
 
     api = partial(serve, context=front if by_name else serving, after=rotate)
-    dated = {"wall_clock_start": date(2026, 1, 1), "shared_tls_loads": False}
-    first, second = play(shop, api, **dated), play(shop, api, trace=False, **dated)
+    dated = {"wall_clock_start": date(2026, 1, 1)}
+    first, second = play(shop, api, settings=dated), play(shop, api, trace=False, settings=dated)
     assert results == [True, False, True] * 2
     assert first.digest == second.digest
     assert "(certificate has expired; the host's date is 2026-01-01, from" in "".join(note_lines(second))
