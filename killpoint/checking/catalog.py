@@ -17,13 +17,11 @@ from ..properties.workloads import Workload
 from .normalize import SETTING, SYNONYMS
 
 __all__ = [
-    "ASKING",
     "CHECKERS",
     "CONSISTENCY",
     "ISOLATION",
     "LOCKING",
     "MODELS",
-    "TRANSACTIONS",
     "Configurable",
     "UnknownModelError",
     "find_typos",
@@ -40,16 +38,11 @@ Configurable: TypeAlias = "Any"
 """A specification, workload or `Isolation` whose dataclass fields are its options."""
 
 MODELS: dict[str, Specification] = {name: each.instance for name, each in BUILT_IN.items() if each.kind == "specification"}
-"""The built-in sequential specifications by name.  This table and the next three are derived from the registry."""
+"""The built-in sequential specifications by name.  This table and the next are derived from the registry."""
 
 CHECKERS: dict[str, Workload] = {name: each.instance for name, each in BUILT_IN.items() if each.kind == "workload"}
 """The built-in workload checkers by name."""
 
-TRANSACTIONS: dict[str, Isolation] = {name: each.instance for name, each in BUILT_IN.items() if each.kind == "transactions"}
-"""The transaction workloads by name, at the default isolation level."""
-
-ASKING: dict[str, frozenset[str]] = {name: frozenset(each.keyless) for name, each in BUILT_IN.items() if each.keyless}
-"""`Checker.keyless` of each built-in checker that can be split by key."""
 
 CONSISTENCY: dict[str, str] = {
     "linearizable": "One order of all operations that respects real time.  The default.",

@@ -19,7 +19,7 @@ from itertools import count, islice
 from typing import TypeAlias
 
 from ..explore.campaign.batch import Batch, Campaign
-from ..explore.campaign.executors import Pool, processes
+from ..explore.campaign.executors import Pool
 from ..explore.support.time_limits import TimeLimit
 from ..explore.support.workers import WorkerAuthorError, WorkerError
 from ..report.campaigns.stats import Tally
@@ -27,7 +27,7 @@ from ..report.formatting import clean
 from .console import tell, tell_progress
 from .interrupt import is_interrupted
 
-__all__ = ["BATCH_SIZE", "Campaign", "batches", "run_last_turns", "tallies", "tallies_of"]
+__all__ = ["BATCH_SIZE", "Campaign", "batches", "run_last_turns", "tallies_of"]
 
 BATCH_SIZE = 4
 """The number of schedules in a batch."""
@@ -55,14 +55,6 @@ _MOST_HELD = 250
 
 _Row: TypeAlias = "tuple[int, int, Future[Batch]]"
 """A submitted batch: its first schedule, its exclusive end, and its future."""
-
-
-def tallies(
-    campaign: Campaign, first: int, examples: int, number: int, stop: Callable[[], bool] = lambda: False
-) -> Iterator[tuple[int, Tally]]:
-    """Call `tallies_of` with up to `number` local processes, and shut them down afterwards."""
-    with processes(min(number, -(-(examples - first) // BATCH_SIZE))) as pool:
-        yield from tallies_of(pool, campaign, first, examples, stop)
 
 
 def tallies_of(

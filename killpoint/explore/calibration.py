@@ -44,7 +44,7 @@ from ..sim.session import Session, execute
 from ..sim.trials.measurements import MeasurementCache
 from ..sim.workload.duration import await_programs, find_returned, is_server
 from .inspection.cost import is_expensive, is_protocol
-from .inspection.elections import SETTLED, USUAL, await_first, await_successor, let_settle, measure_outage
+from .inspection.elections import SETTLED, await_first, await_successor, let_settle, measure_outage
 from .inspection.reloading import find_reloaded
 from .inspection.scratch import drop_scratch_work
 from .inspection.work_limit import apply_within, choose_most_work, run_within
@@ -58,7 +58,6 @@ __all__ = [
     "RunObservation",
     "Target",
     "choose",
-    "collect_injection_points",
     "event_budget",
     "injection_point_hits",
     "log_uniform",
@@ -88,7 +87,6 @@ _DOWN = 0.01
 _SMALL_RUN = 1_000
 """Runs with less work count as equal, because they differ only by milliseconds."""
 
-STARTED, FAILOVER_TIMEOUT = SETTLED, USUAL
 
 _Measurement = TypeVar("_Measurement")
 
@@ -429,7 +427,7 @@ def measure_programs(scenario: type[Scenario]) -> ProgramMeasurement:
         servers = () if world.stopped else tuple(machine.name for machine in system if is_server(world, machine))
         returned = find_returned(world.event_log.history)
         # Programs that never return still get faults for some time.
-        times = [returned.get(name, STARTED) for name in world.system]
+        times = [returned.get(name, SETTLED) for name in world.system]
         return ProgramMeasurement(max(0.0, *times), servers)
 
 
@@ -499,7 +497,7 @@ def observe_restarts(schedule: Schedule, scenario: type[Scenario], hosts: Sequen
                 host = waiting.popleft()
                 trace.clear()
                 session.apply(Inject(world.now, Kill(target=host, duration=_DOWN)))
-                world.run_until(trace.is_full, within=_DOWN + STARTED)
+                world.run_until(trace.is_full, within=_DOWN + SETTLED)
                 _call_in_turn(session, calls, trace)  # a program may recover only at its first request
                 points.update(point for event, point in _list_useful_hits(trace, scenario) if event.host == host)
                 if not waiting or world.stopped or not world.machines[waiting[0]].alive:
@@ -515,7 +513,7 @@ def _call_in_turn(session: Session, calls: Sequence[Call], trace: _BoundedTrace)
         if trace.is_full():
             return
         session.apply(msgspec.structs.replace(call, at=session.now))
-        session.world.run_until(partial(is_over, call), within=STARTED)
+        session.world.run_until(partial(is_over, call), within=SETTLED)
 
 
 def _choose_opening_work(scenario: type[Scenario]) -> float:
@@ -572,11 +570,6 @@ def merge_points(scenario: type[Scenario], observations: Iterable[RunObservation
     reached = {point.event for point in found}
     missed = [InjectionPoint("", "", "killpoint", name) for name in scenario.killpoints if name not in reached]
     return tuple(sorted([*found, *missed]))
-
-
-def collect_injection_points(scenario: type[Scenario], schedules: Iterable[Schedule]) -> tuple[InjectionPoint, ...]:
-    """Run the schedules and return the sorted injection points that the system's hosts reached."""
-    return merge_points(scenario, (observe_run(schedule, scenario) for schedule in schedules))
 
 
 def measure_failover(scenario: type[Scenario]) -> FailoverMeasurement | None:

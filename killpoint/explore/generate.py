@@ -75,7 +75,6 @@ __all__ = [
     "find_turn",
     "generate",
     "generate_named",
-    "list_single_faults",
     "survey_single_faults",
 ]
 
@@ -244,11 +243,6 @@ def _draw_numbered(
     if not ctx.calibrating and schedule.noise.threads:
         schedule = plan_preemptions(schedule, ctx.calibration.find_targets(mutant), ctx.stream("planned preemptions"))
     return schedule
-
-
-def list_single_faults(scenario: type[Scenario], seed: int, *, mutant: str | None = None, budget: str | None = None) -> list[str]:
-    """Return the names of all of a search's single faults, in order."""
-    return survey_single_faults(scenario, seed, float("inf"), mutant=mutant, budget=budget)[0]
 
 
 def survey_single_faults(

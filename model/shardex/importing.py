@@ -24,7 +24,7 @@ from .json_files import read_values
 from .numpy_files import read_portions
 from .postings import Posting, Rows, as_documents, as_vectors, check_name, rows_per_portion
 
-__all__ = ["document_id", "read_postings", "read_vectors", "stream_postings"]
+__all__ = ["document_id", "read_vectors", "stream_postings"]
 
 VECTOR = ("vector", "embedding", "embeddings", "values", "dense_vector", "vec", "emb")
 ID = ("id", "document", "document_id", "doc_id", "docid", "_id", "uuid", "key")
@@ -59,25 +59,8 @@ def document_id(name: object) -> int:
     return int(match[1].replace("-", ""), 16) if match else int.from_bytes(blake2b(name.encode(), digest_size=16).digest())
 
 
-def read_postings(path: Path, size: int | None, *, first: int | None = None, told: ReadProgress | None = None) -> Rows:
-    """Read the postings in a file.  Vectors must have `size` elements, or as many as the first one if `size` is None.
-
-    Rows without ids get the ids `first`, `first` + 1, and so on.  They are rejected if `first` is None.
-
-    Raises:
-        InputError: The content is invalid.  The message gives the location.
-        OSError: The file cannot be read.
-    """
-    rows = Rows.collect(stream_postings(path, size, first=first, told=told))
-    try:
-        rows.check_unique()
-    except InputError as error:
-        raise InputError(f"{path}: {error} (postings are counted from 0)") from None
-    return rows
-
-
 def stream_postings(path: Path, size: int | None, *, first: int | None = None, told: ReadProgress | None = None) -> Iterator[Rows]:
-    """Yield the postings of a file in portions of about 1 MiB.  It is like `read_postings`, but does not look for duplicates."""
+    """Yield the postings of a file in portions of about 1 MiB.  Do not look for duplicates."""
     empty = True
     for rows in _stream_table(path, size, first, told) if _is_numpy(path) else _stream_json(path, size, first, told):
         empty = False

@@ -9,7 +9,7 @@ from types import MappingProxyType
 from urllib.parse import unquote_to_bytes
 
 __all__ = ["MESSAGE_LIMIT", "RESPONSE_LIMIT", "RpcError", "Status"]
-__all__ += ["build_trailers", "describe_http_response", "format_grpc_timeout", "frame", "is_foreign_response"]
+__all__ += ["build_trailers", "describe_http_response", "frame", "is_foreign_response"]
 __all__ += ["read_message", "read_status", "read_timeout"]
 
 RESPONSE_LIMIT = 4 * 2**20
@@ -125,12 +125,6 @@ def read_timeout(field: bytes) -> float | None:
     if unit not in _UNITS or not digits.isdigit() or len(digits) > 8:
         raise RpcError(Status.INVALID_ARGUMENT, f"grpc-timeout is {field!r}, but must be up to 8 digits and one of H, M, S, m, u, n")
     return int(digits) * _UNITS[unit]
-
-
-def format_grpc_timeout(seconds: float) -> bytes:
-    """Format seconds as a `grpc-timeout` header, in milliseconds if they fit."""
-    milliseconds = max(int(seconds * 1000), 1)
-    return b"%dm" % milliseconds if milliseconds < 10**8 else b"%dS" % min(milliseconds // 1000, 10**8 - 1)
 
 
 # -- messages -----------------------------------------------------------------------------------------

@@ -34,7 +34,7 @@ from .records import Cell, RecordKey, Records
 from .snapshot_parts import decode_members, split_members
 from .storage import is_shortage
 
-__all__ = ["Snapshots", "check_snapshot", "decode_snapshot", "encode_snapshot", "encode_snapshot_parts"]
+__all__ = ["Snapshots", "check_snapshot", "decode_snapshot", "encode_snapshot_parts"]
 
 KEPT = 2
 PORTION = 5000
@@ -68,11 +68,6 @@ class _Snapshot(msgspec.Struct, frozen=True):
 
 _decode = msgspec.json.Decoder(_Snapshot).decode
 _decode_shallow_entries = msgspec.json.Decoder(dict[str, _Entry]).decode
-
-
-def encode_snapshot(records: Records, created_at: int, commit_ts: int) -> bytes:
-    """Return the content of a snapshot file for `records`."""
-    return b"".join(encode_snapshot_parts(records, created_at, commit_ts))
 
 
 def encode_snapshot_parts(records: Records, created_at: int, commit_ts: int) -> Iterator[bytes]:

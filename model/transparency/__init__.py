@@ -7,7 +7,7 @@ from .checkpoint import Checkpoint, open_checkpoint, sign_checkpoint
 from .client import LogClient
 from .invariants import AppendOnly, OneLeafPerDigest
 from .log import KILLPOINTS, TransparencyLog, transparency_log
-from .merkle import MerkleTree, leaf_hash, verify_consistency, verify_inclusion
+from .merkle import MerkleTree, leaf_hash, verify_inclusion
 from .note import NoteError, VerifierKey, public_key
 from .receipts import Anchoring, AnchoringError, Receipt, ReceiptError, verify_receipt
 
@@ -30,7 +30,6 @@ __all__ = [
     "public_key",
     "sign_checkpoint",
     "transparency_log",
-    "verify_consistency",
     "verify_inclusion",
     "verify_receipt",
 ]

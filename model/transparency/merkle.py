@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from hashlib import sha256
 
-__all__ = ["EMPTY_ROOT", "HASH_SIZE", "MerkleTree", "leaf_hash", "node_hash", "verify_consistency", "verify_inclusion"]
+__all__ = ["EMPTY_ROOT", "HASH_SIZE", "MerkleTree", "leaf_hash", "node_hash", "verify_inclusion"]
 
 HASH_SIZE = 32
 """The size of a hash in bytes."""
@@ -161,35 +161,3 @@ def verify_inclusion(leaf: bytes, index: int, size: int, proof: Sequence[bytes],
         index >>= 1
         last >>= 1
     return not last and node == root
-
-
-def verify_consistency(old: int, size: int, proof: Sequence[bytes], old_root: bytes, root: bytes) -> bool:
-    """Return True if `proof` shows that the tree of `old` leaves is a prefix of the tree of `size` leaves (RFC 9162, 2.1.4.2)."""
-    if not 0 <= old <= size:
-        return False
-    if old == size:
-        return not proof and old_root == root
-    if not old:
-        return not proof and old_root == EMPTY_ROOT
-    position, last = old - 1, size - 1
-    while position & 1:
-        position >>= 1
-        last >>= 1
-    # If the old tree is a complete subtree, the proof omits its root, which the verifier already has.
-    hashes = [old_root, *proof] if not position else [*proof]
-    if not hashes:
-        return False
-    before = after = hashes[0]
-    for other in hashes[1:]:
-        if not last:
-            return False
-        if position & 1 or position == last:
-            before, after = node_hash(other, before), node_hash(other, after)
-            while position and not position & 1:
-                position >>= 1
-                last >>= 1
-        else:
-            after = node_hash(after, other)
-        position >>= 1
-        last >>= 1
-    return not last and before == old_root and after == root

@@ -10,9 +10,8 @@ the offset, the reason and the lost records.  An `EndMark` lets a `SegmentedLog`
 from .end_mark import EndMark
 from .file import WalFile, list_log_files, replace_file
 from .framing import HEADER_SIZE, Ending, Scan, WalCorruptionError, encode
-from .reading import scan
 from .report import Damage, DamageError, Report
 from .segmented import SegmentedLog
 
 __all__ = ["HEADER_SIZE", "Damage", "DamageError", "EndMark", "Ending", "Report", "Scan", "SegmentedLog"]
-__all__ += ["WalCorruptionError", "WalFile", "encode", "list_log_files", "replace_file", "scan"]
+__all__ += ["WalCorruptionError", "WalFile", "encode", "list_log_files", "replace_file"]

@@ -6,18 +6,17 @@ Nothing here changes a file, so a log can be read while another process writes t
 from __future__ import annotations
 
 import re
-from collections.abc import Generator, Iterable, Iterator
+from collections.abc import Generator, Iterable
 from itertools import pairwise
 from pathlib import Path
 
 import msgspec
 
-from . import framing
-from .ordinary import Directory, read_file
+from .ordinary import Directory
 from .report import Damage, DamageError
-from .segment import FIRST_FRAME, VERSION, Data, Ending, Header, Stretch, Survey, compute_epoch_seed, read_stretch, survey
+from .segment import FIRST_FRAME, VERSION, Data, Ending, Header, Stretch, Survey, compute_epoch_seed, read_stretch
 
-__all__ = ["SPARE", "Segment", "find_segments", "judge", "parse_segment_names", "read_records", "scan"]
+__all__ = ["SPARE", "Segment", "find_segments", "judge", "parse_segment_names"]
 
 SPARE = re.compile(r"[0-9]{10,20}\.spare")
 _SEGMENT = re.compile(r"(\d{10,20})-(\d{20})\.kwl")
@@ -77,20 +76,6 @@ def parse_segment_names(directory: Path, names: Iterable[str]) -> list[Segment]:
     return segments
 
 
-def read_records(directory: Path, first: int = 0) -> Iterator[tuple[int, bytes]]:
-    """Yield (number, record) for each readable record of a log, from number `first` on.
-
-    Raises:
-        FileNotFoundError: The writer removed a segment during the read.
-        OSError: The log cannot be read.
-    """
-    for segment in find_segments(directory):
-        if segment.until is None or segment.until > first:
-            data = read_file(segment.path)
-            for stretch in survey(data, segment.first, segment.seed, segment.until).stretches:
-                yield from read_stretch(data, stretch, segment.seed, first)
-
-
 def judge(segment: Segment, data: bytes, found: Survey) -> list[Damage]:
     """Return the damage in a segment, given its bytes and their survey.  A torn write is not damage.
 
@@ -124,22 +109,3 @@ def judge(segment: Segment, data: bytes, found: Survey) -> list[Damage]:
     elif (header.epoch, header.first) != (segment.epoch, segment.first):
         damaged.append(Damage(name, 0, f"this is another segment: epoch {header.epoch}, from record {header.first} on"))
     return damaged
-
-
-def scan(data: bytes) -> framing.Scan:
-    """Parse a single log file and return its records and how it ends.  Accept the output of `WalFile` and format version 1."""
-    header = Header.decode(data)
-    if header is None or header.version != VERSION:
-        return framing.scan(data)
-    segment = Segment(Path(), header.epoch, header.first)
-    found = survey(data, header.first, segment.seed)
-    damaged = judge(segment, data, found)
-    segment.stretches = found.stretches[:1] if found.stretches and found.stretches[0].first == header.first else ()
-    records = tuple(record for _, record in segment.records(data, 0))
-    if damaged:
-        missing = 0 if damaged[0].first is None or damaged[0].last is None else damaged[0].last + 1 - damaged[0].first
-        return framing.Scan(records, framing.Ending.CORRUPT, damaged[0].offset, damaged[0].reason, missing)
-    if data[found.end :].strip(b"\0") and found.ending is Ending.TORN:
-        reason = f"the last {len(data) - found.end} bytes are not a whole record, and none follows"
-        return framing.Scan(records, framing.Ending.TORN, found.end, reason)
-    return framing.Scan(records, framing.Ending.CLEAN, len(data))

@@ -7,7 +7,7 @@ Sources: Adya 1999, "Weak Consistency: A Generalized Theory and Optimistic Imple
 from __future__ import annotations
 
 from .analysis import WORKLOADS, Analysis, analyse
-from .anomalies import Anomaly, Step, picture
+from .anomalies import Anomaly, Step
 from .explain_cycle import explained
 from .explain_transactions import Places, deeds, in_history
 from .levels import ANOMALIES, LEVELS
@@ -26,5 +26,4 @@ __all__ = [
     "deeds",
     "explained",
     "in_history",
-    "picture",
 ]

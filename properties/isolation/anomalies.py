@@ -2,17 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 import msgspec
 
 from .levels import ANOMALIES
 
-if TYPE_CHECKING:
-    import networkx as nx
-
-__all__ = ["Anomaly", "AnomalyCollector", "EdgeExplanation", "Step", "describe_anomaly_kind", "picture"]
+__all__ = ["Anomaly", "AnomalyCollector", "EdgeExplanation", "Step", "describe_anomaly_kind"]
 
 EXAMPLES = 4
 """The number of examples kept per kind.  A badly broken database can produce one anomaly per read."""
@@ -130,18 +126,3 @@ class AnomalyCollector:
     def anomalies(self) -> tuple[Anomaly, ...]:
         """Return the stored examples, most severe first."""
         return tuple(anomaly for kind in ANOMALIES for anomaly in self._kept.get(kind, ()))
-
-
-def picture(anomalies: Iterable[Anomaly]) -> nx.MultiDiGraph[int]:
-    """Return the cycles of `anomalies` as one networkx graph.
-
-    Nodes are operation ids.  Edges have the attributes `kind` and `why`.  The first call imports networkx, which takes half a second.
-    """
-    import networkx as nx  # noqa: PLC0415  # slow to import
-
-    graph: nx.MultiDiGraph[int] = nx.MultiDiGraph()
-    for anomaly in anomalies:
-        graph.add_nodes_from(anomaly.operations)
-        for edge in anomaly.steps:
-            graph.add_edge(edge.before, edge.after, key=edge.kind, kind=edge.kind, why=edge.why)
-    return graph

@@ -42,7 +42,6 @@ _OPEN, _CLOSE = rb"[\s,]*+(?:#jepsen\.history\.Op)?\{[\s,]*+", rb"[\s,]*+\}[\s,]
 
 VALUE = re.compile(_VALUE, re.ASCII)
 FIELD = re.compile(_FIELD, re.ASCII)
-BLANKS = re.compile(rb"[" + _BLANK + rb"]+")
 MAP = re.compile(_OPEN + rb"(?>(?:" + _FIELD + rb"(?:[\s,]++(?=:)|(?=[\s,]*+\})))*)" + _CLOSE, re.ASCII)
 
 KEYS: dict[bytes, bytes] = {

@@ -25,8 +25,6 @@ from .workload import Workload
 
 __all__ = ["CausalReverse"]
 
-NEVER = 1 << 62
-
 
 @dataclass(frozen=True)
 class CausalReverse(Workload):

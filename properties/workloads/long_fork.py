@@ -32,8 +32,6 @@ __all__ = ["LongFork"]
 COMPARED = 200_000
 """The maximum number of key comparisons between overlapping groups.  Disjoint groups need none."""
 
-NEVER = 1 << 62
-
 
 @dataclass(frozen=True)
 class LongFork(Workload):

@@ -281,26 +281,6 @@ class DiskImage(FileSystem):
         inode.shortened = True
         self._damaged(inode)
 
-    def flip(self, place: int) -> tuple[str, int] | None:
-        """Flip bit number `place` of all files, modulo their total size.  Return the path and the bit, or None if there is no data."""
-        files = self.files()
-        bit = place % (8 * sum(files.values()) or 1)
-        for path, size in files.items():
-            if bit < 8 * size:
-                self.flip_bit(path, bit)
-                return path, bit
-            bit -= 8 * size
-        return None
-
-    def lose_tail(self, place: int) -> tuple[str, int] | None:
-        """Halve non-empty file number `place`, modulo their count.  Return the path and the bytes lost, or None if there is no data."""
-        files = [(path, size) for path, size in self.files().items() if size]
-        if not files:
-            return None
-        path, size = files[place % len(files)]
-        self.cut(path, size // 2)
-        return path, size - size // 2
-
     def _damaged(self, inode: Inode) -> None:
         inode.damaged = True
         self.version += 1

@@ -12,7 +12,7 @@ from killpoint import Cluster, Schedule, machine
 from killpoint.cli import batches
 from killpoint.explore.campaign.batch import Batch
 from killpoint.explore.catalog import find_scenario
-from killpoint.explore.determinism.confirm import confirm
+from killpoint.explore.determinism.confirm import confirm_meanwhile
 from killpoint.explore.explain import failure
 from killpoint.explore.storage.schedule_files import save
 from killpoint.explore.support.options import ExploreOptions, use
@@ -97,6 +97,11 @@ class TwoBugs(Scenario):
     async def list(self, client):
         return await client.request("n1", "list", timeout=1)
 """
+
+
+def confirm(path, record):
+    with confirm_meanwhile(path, record) as wait:
+        return wait()
 
 
 @pytest.fixture(autouse=True)

@@ -17,7 +17,6 @@ from killpoint.checking import Examined, Question, UnknownModelError, examine
 from killpoint.properties import CasRegister, History, Incident, Isolation, KeyValue, Linearizable, Operation, Outcome, Register
 from killpoint.properties.isolation import deeds
 from killpoint.report.diagrams import history as page_module
-from killpoint.report.diagrams.history_data import COLUMNS
 from killpoint.report.diagrams.incidents import bands_of
 from killpoint.report.diagrams.lanes import lanes_of
 from killpoint.visualize import Picture, draw
@@ -25,6 +24,9 @@ from killpoint.visualize import Picture, draw
 PAGE = page_of(STALE)
 ASSETS = Path(report.__path__[0]) / "assets"
 SCRIPTS = "".join((ASSETS / name).read_text(encoding="utf-8") for name in page_module._SCRIPTS)
+
+
+COLUMNS = 10
 
 
 def rows(page: str) -> list[list[int]]:

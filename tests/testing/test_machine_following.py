@@ -8,7 +8,7 @@ from hypothesis.stateful import invariant, rule
 from small_systems import Correct, replica
 
 from killpoint import Cluster, ClusterMachine, Inject, Scenario, ScenarioError, Unknown, faults, operation
-from killpoint.explore.generate import list_single_faults
+from killpoint.explore.generate import survey_single_faults
 from killpoint.explore.nemeses.long_runs import nemesis as long_runs
 from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.properties import Available
@@ -173,7 +173,7 @@ def test_single_faults_have_long_outages_only_with_the_standard_run_long(body):
         faults = faults.kills() | faults.pauses()
 
     drawn = type("Steps", (ClusterMachine,), {"scenario": Lonely, **body})._kp_find_drawn_scenario()
-    names = list_single_faults(drawn, 1)
+    names = survey_single_faults(drawn, 1, float("inf"))[0]
     assert "kill n1" in names
     assert any("120 s" in name for name in names) == (not body)
 

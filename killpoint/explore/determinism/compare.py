@@ -48,8 +48,6 @@ __all__ = ["DeterminismReport", "DeterminismWorkerError", "Divergence", "check_d
 HASH_SEEDS = (1, 2)
 """The values of `PYTHONHASHSEED` for the two processes, unless the scenario pins one."""
 
-ENOUGH = 1
-"""The number of differing digests at which the comparison stops."""
 
 _QUICK = 8
 """The quick round has one in this many schedules, and at most this many."""

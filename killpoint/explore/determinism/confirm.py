@@ -36,7 +36,7 @@ from ..support.hash_seeds import read_hash_seed
 from ..support.time_limits import TimeLimit, count_as_worker
 from ..support.user_modules import list_child_path
 
-__all__ = ["INTERRUPTED", "Confirmation", "confirm", "confirm_meanwhile", "foreign_environment", "fresh_environment"]
+__all__ = ["INTERRUPTED", "Confirmation", "confirm_meanwhile", "foreign_environment", "fresh_environment"]
 
 PATIENCE = 300.0
 """The most seconds of wall time for the fresh process, whatever the limit of its caller.  It is the cap of a default minute."""
@@ -95,12 +95,6 @@ def foreign_environment(hash_seed: int) -> dict[str, str]:
 def other_hash_seed() -> int:
     """Return a hash seed that differs from this process's `PYTHONHASHSEED`."""
     return 2 if os.environ.get("PYTHONHASHSEED") == "1" else 1
-
-
-def confirm(path: Path, record: Record) -> Confirmation:
-    """Replay a schedule file in a fresh process, and compare the result with `record`."""
-    with confirm_meanwhile(path, record) as wait:
-        return wait()
 
 
 @contextmanager

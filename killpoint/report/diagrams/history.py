@@ -22,12 +22,12 @@ from ...properties.linearizability.linearizations import Part
 from ...properties.specification import State
 from ...properties.verdict import Status, Verdict
 from ..formatting import clean, format_count
-from ..page import asset, document, escape_html, wrap_in_iframe
+from ..page import asset, document, escape_html
 from ..verdicts import verdict_lines
 from .cycles import anomaly_figure
 from .history_data import bars
 
-__all__ = ["history_fragment", "history_html"]
+__all__ = ["history_html"]
 
 _SCRIPTS = ("lanes.js", "chart.js", "history.js")
 
@@ -66,11 +66,6 @@ def history_html(
     side = f'<aside class="side"><div class="words">{told}<section class="why scripted" hidden></section></div>{_PANEL}</aside>'
     stage = _main_html(verdict, choice=len(parts) > 1 or bool(anomalies))
     return document(heading, "history.css", side + stage, table, _SCRIPTS)
-
-
-def history_fragment(page: str, height: int = 560) -> str:
-    """Wrap the page in an iframe of `height` pixels for a notebook cell."""
-    return wrap_in_iframe(page, height)
 
 
 # -- sidebar ----------------------------------------------------------------------------------------

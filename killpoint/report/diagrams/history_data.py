@@ -30,7 +30,6 @@ LOOK = 64
 CANDIDATES = 120
 """The most candidates for the next operation that are kept.  There can be thousands if many operations timed out."""
 CODES = {Outcome.OK: 0, Outcome.FAIL: 1, Outcome.INFO: 2}
-COLUMNS = 10
 
 
 class EncodedOrder(msgspec.Struct):

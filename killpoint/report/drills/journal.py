@@ -25,9 +25,6 @@ CHAOSLIB_VERSION = "1.44.0"
 STATUS = {Status.VALID: "completed", Status.INVALID: "failed", Status.UNKNOWN: "aborted"}
 """The format has no status for an undecided drill, and `completed` would read as a pass."""
 
-BEFORE = 2
-"""The number of leading checks that concern the time up to the injection.  Only the first of them is a probe."""
-
 
 def drill_journal(report: DrillReport, begun: datetime) -> dict[str, object]:
     """Return the journal of a drill whose run started at the wall-clock time `begun`."""

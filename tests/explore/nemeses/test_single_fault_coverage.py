@@ -2,9 +2,10 @@
 
 import pytest
 import trio
+from single_fault_names import list_single_faults
 
 from killpoint import Scenario, faults, operation, unique
-from killpoint.explore.generate import generate_named, list_single_faults, survey_single_faults
+from killpoint.explore.generate import generate_named, survey_single_faults
 from killpoint.report.campaigns.single_faults import SingleFaultCounts
 from killpoint.sim.session import run
 

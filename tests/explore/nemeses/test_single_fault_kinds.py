@@ -12,9 +12,10 @@ from pathlib import Path
 
 import pytest
 import trio
+from single_fault_names import list_single_faults
 
 from killpoint import Scenario, faults, operation, unique
-from killpoint.explore.generate import generate_named, list_single_faults
+from killpoint.explore.generate import generate_named
 from killpoint.properties import Durable
 from killpoint.sim.fs.power_loss import Pending
 from killpoint.sim.session import run

@@ -2,10 +2,11 @@
 
 import pytest
 import trio
+from single_fault_names import list_single_faults
 
 from killpoint import Inject, Noise, Scenario, faults, operation, unique
 from killpoint.explore.campaign import search
-from killpoint.explore.generate import generate_named, list_single_faults
+from killpoint.explore.generate import generate_named
 from killpoint.properties import Durable
 from killpoint.report.campaigns.stats import Tally
 from killpoint.sim.session import run

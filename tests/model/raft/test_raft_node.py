@@ -5,6 +5,7 @@ from itertools import pairwise
 import pytest
 import trio
 from raft_hosts import immediately, simulate
+from wal_scans import scan
 
 from killpoint.model.raft import (
     Append,
@@ -17,7 +18,6 @@ from killpoint.model.raft import (
     Request,
     VoteReply,
 )
-from killpoint.model.wal import scan
 
 
 def journals(cluster):

@@ -12,7 +12,8 @@ from contextlib import redirect_stderr, redirect_stdout
 from pathlib import Path
 
 from killpoint.model.shardex import Config, Shardex, command
-from killpoint.model.shardex.importing import read_postings
+from killpoint.model.shardex.importing import stream_postings
+from killpoint.model.shardex.postings import Rows
 from killpoint.model.wal.ordinary import make_directory, replace_file_atomically
 
 FIRST, SECOND = "index/shards/first.jsonl", "index/shards/second.jsonl"
@@ -63,7 +64,7 @@ def build_in_two_steps():
     """Plant a bug: publish an empty index, and then fill it."""
     save_inputs()
     with Shardex.create("index", Config(vector_size=2)) as index:
-        index.add_postings(read_postings(Path(FIRST), 2))
+        index.add_postings(Rows.collect(stream_postings(Path(FIRST), 2)))
 
 
 def check(finished):

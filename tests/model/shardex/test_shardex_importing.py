@@ -11,9 +11,10 @@ import lzma
 import numpy as np
 import pytest
 import zstandard
+from posting_files import read_postings
 
 from killpoint.model.shardex import InputError
-from killpoint.model.shardex.importing import document_id, read_postings, read_vectors
+from killpoint.model.shardex.importing import document_id, read_vectors
 from killpoint.model.shardex.numpy_files import read_portions
 from killpoint.model.shardex.postings import join_document_id
 

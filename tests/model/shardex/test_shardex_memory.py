@@ -7,10 +7,10 @@ import tracemalloc
 
 import numpy as np
 import pytest
+from posting_files import read_postings
 
 from killpoint.model.shardex import InputError, Shardex, json_files, placement
 from killpoint.model.shardex.command import main
-from killpoint.model.shardex.importing import read_postings
 
 VECTORS = np.random.default_rng(5).standard_normal((24_000, 256), np.float32)
 

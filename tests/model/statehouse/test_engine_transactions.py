@@ -23,7 +23,7 @@ from killpoint.model.statehouse.engine import (
     Unknown,
 )
 from killpoint.model.statehouse.records import InvalidValueError, Records, decode_cell, encode_value
-from killpoint.model.statehouse.snapshots import decode_snapshot, encode_snapshot
+from killpoint.model.statehouse.snapshots import decode_snapshot, encode_snapshot_parts
 
 KEY = RecordKey("", "agent", "key")
 MEMORY = Settings(use_memory=True)
@@ -209,7 +209,7 @@ def test_any_json_object_comes_back_under_any_name_also_from_a_snapshot(value, n
     records = Records()
     for transaction in records.number_transactions([("id", {RecordKey(*name): encode_value(value)})]):
         records.apply(transaction)
-    again = decode_snapshot(encode_snapshot(records, 0, 1), 1)
+    again = decode_snapshot(b"".join(encode_snapshot_parts(records, 0, 1)), 1)
     assert decode_cell(again.cell(RecordKey(*name))) == State(value, 1, 1, True)
 
 

@@ -16,16 +16,7 @@ from killpoint.model.statehouse.daemon import live
 from killpoint.model.statehouse.grpc_channel import Channel, encode_request_headers
 from killpoint.model.statehouse.grpc_http2 import Data, Event, Fields, GoAway, Http2, Reset, encode_header_block
 from killpoint.model.statehouse.grpc_server import Lasting, Prompt, Server
-from killpoint.model.statehouse.grpc_status import (
-    RpcError,
-    Status,
-    build_trailers,
-    format_grpc_timeout,
-    frame,
-    read_message,
-    read_status,
-    read_timeout,
-)
+from killpoint.model.statehouse.grpc_status import RpcError, Status, build_trailers, frame, read_message, read_status, read_timeout
 from killpoint.model.statehouse.server import explain, listen
 from killpoint.model.statehouse.storage import DamageError
 from killpoint.sim.host import Host
@@ -311,7 +302,7 @@ def test_a_call_ends_at_its_deadline_however_long_its_reader_sleeps() -> None:
         await fill(statehouse, 40)
         stream = await trio.open_tcp_stream("server", 50051)
         http = Http2(client=True)
-        http.send_request(block("Replay", (b"grpc-timeout", format_grpc_timeout(1.5))), frame(m.encode(m.ReplayRequest("default", "much"))))
+        http.send_request(block("Replay", (b"grpc-timeout", b"1500m")), frame(m.encode(m.ReplayRequest("default", "much"))))
         await stream.send_all(bytes(http.out))
         http.out = bytearray()
         await trio.sleep(3.0)
@@ -362,15 +353,6 @@ def test_a_long_message_is_cut_so_that_clients_accept_it() -> None:
 )
 def test_deadlines_have_six_units(field: bytes, seconds: float) -> None:
     assert read_timeout(field) == pytest.approx(seconds)
-
-
-@pytest.mark.parametrize("seconds", [0.0001, 0.25, 10.0, 1e6, 1e12])
-def test_deadlines_are_written_in_eight_digits(seconds: float) -> None:
-    field = format_grpc_timeout(seconds)
-    assert len(field) <= 9
-    read = read_timeout(field)
-    assert read is not None
-    assert read == pytest.approx(min(max(seconds, 0.001), 99999999.0))
 
 
 def test_a_message_is_read_as_soon_as_it_is_there() -> None:

@@ -14,7 +14,7 @@ from killpoint.model.statehouse import snapshots
 from killpoint.model.statehouse.apply import decode_apply, encode_apply
 from killpoint.model.statehouse.engine import Engine, Settings
 from killpoint.model.statehouse.records import Cell, RecordKey, Records, encode_value
-from killpoint.model.statehouse.snapshots import Snapshots, decode_snapshot, encode_snapshot, encode_snapshot_parts, read_snapshot
+from killpoint.model.statehouse.snapshots import Snapshots, decode_snapshot, encode_snapshot_parts, read_snapshot
 
 ENTRY = {"value": {}, "version": 1, "commit_ts": 1}
 TEXTS = ("", "x", '},"', '":{"value":', "\\", '\\"', "{", "}", "é:%", ',"state":{')
@@ -25,6 +25,10 @@ VALUES = (
     {"list": [{}, "x", {}, {"a": ENTRY}]},
     *({text: text} for text in TEXTS),
 )
+
+
+def encode_snapshot(records, created_at, commit_ts):
+    return b"".join(encode_snapshot_parts(records, created_at, commit_ts))
 
 
 def build_records(seed):

@@ -7,19 +7,11 @@ from hashlib import sha256
 
 import pytest
 import trio
+from consistency_proofs import verify_consistency
 from effort import effort
 
 from killpoint import Boundary, Call, Inject, Noise, Schedule
-from killpoint.model.transparency import (
-    KILLPOINTS,
-    LogClient,
-    Receipt,
-    TransparencyLog,
-    public_key,
-    transparency_log,
-    verify_consistency,
-    verify_receipt,
-)
+from killpoint.model.transparency import KILLPOINTS, LogClient, Receipt, TransparencyLog, public_key, transparency_log, verify_receipt
 from killpoint.model.transparency.checkpoint import open_checkpoint
 from killpoint.model.transparency.invariants import AppendOnly, OneLeafPerDigest
 from killpoint.model.transparency.state import checkpoint_record, leaves_record

@@ -5,18 +5,12 @@ from __future__ import annotations
 from hashlib import sha256
 
 import pytest
+from consistency_proofs import verify_consistency
 from effort import effort
 from hypothesis import given, seed, settings
 from hypothesis import strategies as st
 
-from killpoint.model.transparency.merkle import (
-    EMPTY_ROOT,
-    MerkleTree,
-    leaf_hash,
-    node_hash,
-    verify_consistency,
-    verify_inclusion,
-)
+from killpoint.model.transparency.merkle import EMPTY_ROOT, MerkleTree, leaf_hash, node_hash, verify_inclusion
 
 LEAVES = tuple(map(bytes.fromhex, ("", "00", "10", "2021", "3031", "40414243", "5051525354555657", "606162636465666768696a6b6c6d6e6f")))
 ROOTS = (

@@ -2,8 +2,9 @@
 
 import pytest
 import trio
+from wal_scans import scan
 
-from killpoint.model.wal import Ending, Scan, WalCorruptionError, WalFile, scan
+from killpoint.model.wal import Ending, Scan, WalCorruptionError, WalFile
 from killpoint.model.wal.segment import Header
 
 

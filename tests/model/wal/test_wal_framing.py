@@ -5,7 +5,8 @@ from itertools import accumulate
 
 import pytest
 
-from killpoint.model.wal import HEADER_SIZE, Ending, encode, scan
+from killpoint.model.wal import HEADER_SIZE, Ending, encode
+from killpoint.model.wal.framing import scan
 
 RECORDS = (b"first", b"", b"\x00" * 40, b"KWL\x01" * 5, b"last one")
 

@@ -5,8 +5,9 @@ from __future__ import annotations
 import pytest
 import trio
 from test_wal_file import Disk
+from wal_scans import scan
 
-from killpoint.model.wal import DamageError, SegmentedLog, WalFile, scan
+from killpoint.model.wal import DamageError, SegmentedLog, WalFile
 from killpoint.model.wal.ordinary import read_file
 
 RECORDS = (b"first", b"", b"third\0")

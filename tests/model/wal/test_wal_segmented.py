@@ -8,7 +8,6 @@ import pytest
 import trio
 
 from killpoint.model.wal import DamageError, SegmentedLog
-from killpoint.model.wal.reading import read_records
 from killpoint.model.wal.segment import Header
 from killpoint.sim.disk.errors import DiskEffect
 from killpoint.sim.world import World
@@ -87,14 +86,6 @@ def test_records_can_be_read_while_the_log_is_truncated(tmp_path):
     log.truncate_before(15)
     log.append([b"x" * 300])
     assert [number for number, _ in reading] == [2, *range(15, 21)]
-
-
-def test_a_log_can_be_read_beside_its_writer(tmp_path):
-    log = fill(tmp_path, range(100, 110))
-    files = {path.name: path.read_bytes() for path in tmp_path.iterdir()}
-    assert list(read_records(tmp_path, 4)) == list(log.records(4))
-    assert next(read_records(tmp_path)) == (1, b"100" * 50)
-    assert {path.name: path.read_bytes() for path in tmp_path.iterdir()} == files
 
 
 def test_progress_counts_bytes(tmp_path):

@@ -8,7 +8,7 @@ from isolation_oracle import transaction
 
 from killpoint.properties import Isolation, SpecificationError, Status, verdict_of
 from killpoint.properties.history import Complete, History, HistoryError, Invoke, Operation, Outcome
-from killpoint.properties.isolation import analyse, picture
+from killpoint.properties.isolation import analyse
 
 WRITE_SKEW = [
     transaction(0, (("append", "x", 1), ("r", "y", ())), (0, 3), "a"),
@@ -80,12 +80,6 @@ def test_an_unknown_outcome_counts_once_it_was_seen() -> None:
     after = [transaction(4, (("r", "x", 1),), (2, 3)), transaction(5, (("r", "y", None),), (4, 5))]
     assert Isolation(workload="rw-register").judge([told, after[1]]).status is Status.VALID
     assert Isolation(workload="rw-register").judge([told, *after]).status is Status.INVALID
-
-
-def test_pictures_are_graphs_of_the_failing_transactions() -> None:
-    graph = picture(analyse(WRITE_SKEW).anomalies)
-    assert sorted(graph.edges(keys=True)) == [(0, 1, "rw"), (1, 0, "rw")]
-    assert "T0 read y = []" in graph.edges[0, 1, "rw"]["why"]
 
 
 # -- as a monitor -------------------------------------------------------------------------------------

@@ -21,12 +21,12 @@ def to_number(files):
     return int.from_bytes(b"".join(files.values()), "little")
 
 
-def test_each_place_flips_that_bit_of_the_joined_files():
+def test_a_flip_changes_only_its_bit():
     bits = [(path, bit) for path, data in FILES.items() for bit in range(8 * len(data))]
-    for place in range(len(bits) + 2):
+    for place, (path, bit) in enumerate(bits):
         disk = fill_disk()
-        assert disk.flip(place) == bits[place % len(bits)]
-        assert to_number(disk.durable()) == to_number(FILES) ^ 1 << place % len(bits)
+        disk.flip_bit(path, bit)
+        assert to_number(disk.durable()) == to_number(FILES) ^ 1 << place
         assert {path: disk.read(path) for path in FILES} == disk.durable()
 
 

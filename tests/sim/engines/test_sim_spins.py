@@ -8,7 +8,7 @@ from typing import ClassVar
 import pytest
 
 from killpoint import Scenario, operation
-from killpoint.explore.determinism.confirm import confirm
+from killpoint.explore.determinism.confirm import confirm_meanwhile
 from killpoint.run import Run
 from killpoint.sim.engines.watchdog import watchdog
 from killpoint.sim.schedule import Schedule
@@ -100,4 +100,5 @@ def test_the_effects_of_the_interrupt_are_not_reported(program):
 def test_a_spin_is_confirmed_although_it_gets_further_in_the_fresh_process(tmp_path):
     record = run(Schedule(f"{__file__}:Spin", 0), Spin, trace=True)
     Run(record, Spin).save(tmp_path / "spin.json")
-    assert confirm(tmp_path / "spin.json", record).words == "confirmed in a fresh process"
+    with confirm_meanwhile(tmp_path / "spin.json", record) as wait:
+        assert wait().words == "confirmed in a fresh process"

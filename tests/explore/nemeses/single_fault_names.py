@@ -1,0 +1,8 @@
+"""List the single faults of a search."""
+
+from killpoint.explore.generate import survey_single_faults
+
+
+def list_single_faults(scenario, seed, **options):
+    """Return the names of all single faults, in order."""
+    return survey_single_faults(scenario, seed, float("inf"), **options)[0]
