@@ -11,25 +11,24 @@ import time
 from collections.abc import Iterator, Mapping
 from collections.abc import Set as AbstractSet
 from contextlib import contextmanager
-from dataclasses import fields, is_dataclass
 from datetime import date
 from datetime import time as clock
 from decimal import Decimal
 from enum import Enum
 from fractions import Fraction
-from functools import partial
 from pathlib import Path, PurePath
+from typing import Any
 from uuid import UUID
 
 from msgspec import Struct
 
 from .properties.history import Complete, History, HistoryError, Invoke, Outcome, Value, render
 from .properties.readers import write_history
-from .properties.values import is_value
-from .properties.values.classes import name_class
-from .properties.values.encoding import compares_by_identity
-from .properties.values.kinds import is_frozen_record, replace_fields
-from .properties.values.stand_ins import make_record_class
+from .properties.values import CopyError, take_snapshot
+from .properties.values.kinds import get_class
+from .properties.values.parts import list_parts, replace_parts
+from .properties.values.records import has_own_equality
+from .properties.values.snapshots import refuse
 
 __all__ = ["Attempt", "Recorder"]
 
@@ -63,14 +62,12 @@ class Attempt:
 class Recorder:
     """A thread-safe recorder of the operations that clients in this process perform.
 
-    Arguments and results are converted to history values.  Lists, sets, mappings, arrays and dataclasses become tuples.  Enum members
-    become their values, decimals become fractions, and dates, paths and UUIDs become strings.  A msgspec struct keeps its class, and its
-    fields are converted.  If it is mutable or has `eq=False`, it is copied into a frozen class of the same name that compares by value.
-    A frozen struct with its own `__eq__` or `__post_init__` keeps the types of its fields, because those methods need them.
+    An argument is copied when its call begins, and a result when the call ends.  Both keep their types, so `Paid(7)` differs from
+    `Cancelled(7)`.  A NumPy array becomes a list.
 
     Args:
-        keep_types: Record immutable values unchanged, so that `Paid(7)` differs from `Cancelled(7)`.  A set becomes a frozen set, and the
-            tuple of any other dataclass starts with the name of its class.
+        keep_types: If False, lists, sets, dicts and dataclasses become tuples, enum members their values, decimals fractions, and dates,
+            paths and UUIDs strings.  A msgspec struct keeps its class.
 
     Example:
         >>> log = Recorder()
@@ -80,7 +77,7 @@ class Recorder:
         3
     """
 
-    def __init__(self, *, keep_types: bool = False) -> None:
+    def __init__(self, *, keep_types: bool = True) -> None:
         self._kp_keeps_types = keep_types
         self._kp_events: list[Invoke | Complete] = []
         self._kp_lock = threading.Lock()
@@ -103,7 +100,7 @@ class Recorder:
             The attempt.  Set its `result` to the return value, or call its `fail(why)` if the operation certainly had no effect.
 
         Raises:
-            HistoryError: The argument or result cannot be converted to a history value.
+            HistoryError: The argument or result is not a value.
         """
         name, given, attempt = str(process), _to_value(argument, self._kp_keeps_types), Attempt()
         with self._kp_lock:
@@ -149,45 +146,42 @@ def _describe_error(error: BaseException) -> str:
 
 
 def _to_value(thing: object, keep_types: bool) -> Value:
-    if keep_types and is_value(thing):
-        return thing
-    convert = partial(_to_value, keep_types=keep_types)
-    if isinstance(thing, Mapping):
-        return tuple(sorted(((convert(key), convert(inner)) for key, inner in thing.items()), key=repr))
-    if isinstance(thing, AbstractSet):
-        if keep_types:  # a set equals its frozen copy
-            return frozenset(map(convert, thing))
-        return tuple(sorted(map(convert, thing), key=repr))
-    if isinstance(thing, list | tuple):
-        return tuple(map(convert, thing))
-    if isinstance(thing, Enum):
-        return convert(thing.value)
-    if isinstance(thing, Decimal) and thing.is_finite():
-        exact = Fraction(thing)
-        return int(exact) if exact.denominator == 1 else exact
-    if isinstance(thing, Decimal | date | clock | PurePath | UUID):
-        return str(thing)
-    if is_dataclass(thing) and not isinstance(thing, type):
-        parts = tuple(convert(getattr(thing, one.name)) for one in fields(thing))
-        return (type(thing).__qualname__, *parts) if keep_types else parts
-    if isinstance(thing, Struct):
-        return _freeze_struct(thing, keep_types)
+    try:
+        snapshot = take_snapshot(thing, _convert_other)
+    except CopyError as error:
+        raise HistoryError(f"{render(thing):.200} cannot be recorded: {error}") from None
+    return snapshot if keep_types else _drop_types(snapshot)
+
+
+def _convert_other(thing: Any) -> Value:
+    """Return the value that stands for an object of a client library."""
     if type(thing).__module__ == "numpy" and hasattr(thing, "tolist"):  # avoids importing numpy, which is optional
-        return convert(thing.tolist())
-    if isinstance(thing, bytearray):
-        return bytes(thing)
-    if is_value(thing) or isinstance(thing, int | float | Fraction | str | bytes):
+        return take_snapshot(thing.tolist(), _convert_other)
+    if isinstance(thing, int | float | Fraction | str | bytes):
         return thing
-    raise HistoryError(f"{render(thing)} ({type(thing).__name__}) is not a supported history value: record a string or number instead")
+    if isinstance(thing, date | clock | PurePath | UUID | Decimal):
+        return str(thing)
+    for abstract, kind in ((Mapping, dict), (AbstractSet, set), (tuple, tuple)):
+        if isinstance(thing, abstract):
+            return take_snapshot(kind(thing), _convert_other)
+    return refuse(thing)
 
 
-def _freeze_struct(struct: Struct, keep_types: bool) -> Value:
-    """Return an immutable copy with converted fields.  It equals only the copies of structs of the same class."""
-    kind, names = type(struct), struct.__struct_fields__
-    keeps_class = is_frozen_record(kind) and not compares_by_identity(kind)
-    if keeps_class and (kind.__eq__ is not Struct.__eq__ or hasattr(kind, "__post_init__")):  # checking and saving call them
-        keep_types = True
-    parts = {name: _to_value(getattr(struct, name), keep_types) for name in names}
-    if keeps_class:
-        return replace_fields(struct, parts)
-    return make_record_class(name_class(kind), names, (), (), is_tuple=False)(**parts)
+def _drop_types(snapshot: Any) -> Value:
+    """Return the tuples, numbers and strings that stand for a snapshot."""
+    if isinstance(snapshot, Enum):
+        return _to_value(snapshot.value, keep_types=False)
+    if isinstance(snapshot, Decimal) and snapshot.is_finite():
+        exact = Fraction(snapshot)
+        return int(exact) if exact.denominator == 1 else exact
+    if isinstance(snapshot, Decimal | date | clock | PurePath | UUID):
+        return str(snapshot)
+    parts = list_parts(snapshot)
+    if parts is None:
+        return bytes(snapshot) if isinstance(snapshot, bytes) else snapshot
+    converted = list(map(_drop_types, parts))
+    if isinstance(snapshot, Struct):
+        kind = get_class(snapshot)
+        needs_types = has_own_equality(kind) or hasattr(kind, "__post_init__")  # checking and saving call them
+        return snapshot if needs_types else replace_parts(snapshot, converted)
+    return tuple(sorted(converted, key=repr) if isinstance(snapshot, dict | frozenset) else converted)

@@ -34,6 +34,7 @@ import msgspec
 
 from ._secrets.masking import mask
 from .rendering import render as render  # noqa: PLC0414  # checkers import it with the history types
+from .values.snapshots import FrozenDict, FrozenList
 
 __all__ = [
     "FAIL",
@@ -57,11 +58,13 @@ __all__ = [
     "normalize_event",
 ]
 
+_SEQUENCES = (tuple, FrozenList)
+
 _SHOWN_OPERATIONS = 30
 """The operations of a history that a notebook lists."""
 
 Value: TypeAlias = object
-"""An immutable, hashable value, such as a number, a string, a tuple or a frozen dataclass.  `properties.values` defines them.
+"""A value, such as a number, a string, a list, a dict or a dataclass.  A history holds its read-only, hashable snapshot.
 
 A value that is handed back to the user's code has the type `Any` instead, because only that code knows its shape.
 """
@@ -240,10 +243,12 @@ def safe_repr(value: Value) -> str:
         return inner if type(value) is tuple else f"{type(value).__name__}{inner}"
 
 
-def equal_with_types(one: Value, other: Value) -> bool:
+def equal_with_types(one: Any, other: Any) -> bool:
     """Return True if two values are equal and have the same types throughout.  Unlike `==`, this distinguishes True from 1."""
-    if type(one) is tuple and type(other) is tuple:
+    if type(one) in _SEQUENCES and type(other) in _SEQUENCES:
         return len(one) == len(other) and all(map(equal_with_types, one, other))
+    if type(one) is FrozenDict and type(other) is FrozenDict:
+        return one.keys() == other.keys() and all(equal_with_types(item, other[key]) for key, item in one.items())
     return type(one) is type(other) and one == other
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import dataclasses
 import re
+from collections import ChainMap, Counter, OrderedDict, UserDict, UserList, defaultdict, deque
 from collections.abc import Callable, Sequence
 from datetime import date, datetime, time, timedelta, timezone
 from enum import Enum
@@ -16,6 +17,9 @@ from typing import Any
 import msgspec
 
 from ._secrets.masking import LONGEST_SECRET, mask_bytes, mask_ends, note_variable
+from .values.kinds import Snapshot, is_pydantic, list_fields
+from .values.records import list_hidden
+from .values.snapshots import FrozenDict, FrozenList, FrozenSet, restore
 
 __all__ = ["DEEPEST", "LONGEST_NUMBER", "abbreviate_literals", "is_unreadable", "render", "render_bytes", "render_standard"]
 
@@ -37,6 +41,8 @@ _HEXADECIMAL = re.compile(r"[0-9a-f]{32,}")
 _BYTE = r"\\x[0-9a-f]{2}|\\[\\'nrt]|[ !#-&(-\[\]-~]"
 _BYTES_LITERAL = re.compile(rf"""(?<![\w'"\\])b(?:'(?:{_BYTE}|")*+'|"(?:{_BYTE}|')*+")""")
 _ADDRESS = re.compile(r" at 0x[0-9a-f]+(?=[>,;])")
+_PRINTED_AS: dict[type, type] = {tuple: tuple, FrozenList: list, FrozenDict: dict, FrozenSet: set}
+"""The snapshots that are printed without being restored, which would copy the parts that are left out."""
 _LINE_BREAK = re.compile(r"\n *")
 
 
@@ -163,8 +169,10 @@ def _render_object(value: Any, parents: tuple[object, ...], full: bool) -> str:
     def render_item(item: object, name: object = "") -> str:
         return _render(item, name if type(name) is str else "", parents, full)
 
-    kind = type(value)
-    owner = kind if kind is tuple else next(base for base in kind.__mro__ if "__repr__" in vars(base))
+    if isinstance(value, Snapshot) and type(value) not in _PRINTED_AS:
+        value = restore(value)
+    kind = _PRINTED_AS.get(type(value), type(value))
+    owner = next(base for base in kind.__mro__ if "__repr__" in vars(base))
     if owner is tuple:
         return f"({_join(value, render_item, full)}{',' if len(value) == 1 else ''})"
     if owner is list:
@@ -172,6 +180,17 @@ def _render_object(value: Any, parents: tuple[object, ...], full: bool) -> str:
     if owner is dict:
         entries = _join(list(value.items()), lambda entry: f"{render_item(entry[0])}: {render_item(entry[1], entry[0])}", full)
         return f"{{{entries}}}"
+    if owner in (OrderedDict, Counter):
+        return f"{kind.__name__}({render_item(dict(value))})"
+    if owner in (UserDict, UserList):
+        return render_item(value.data)
+    if owner is ChainMap:
+        return f"{kind.__name__}({_join(value.maps, render_item, full)})"
+    if owner is defaultdict:
+        return f"{kind.__name__}({getattr(value.default_factory, '__name__', None)}, {render_item(dict(value))})"
+    if owner is deque:
+        limit = "" if value.maxlen is None else f", maxlen={value.maxlen}"
+        return f"{kind.__name__}({render_item(list(value))}{limit})"
     if owner in (set, frozenset) and value:
         ranked = sorted((_rank_number(item), render_item(item)) for item in value)
         items = _join([text for _, text in ranked], str, full)
@@ -215,12 +234,18 @@ def _join(items: Sequence[Any], render_item: Callable[[Any], str], full: bool) -
 
 
 def _list_shown_fields(value: Any, owner: Any) -> Sequence[str] | None:
-    """Return the fields in the generated `repr` of a struct, a named tuple or a dataclass.  Return None for any other `repr`."""
+    """Return the fields in the generated `repr` of a record.  Return None for any other `repr`."""
     method = vars(owner)["__repr__"]
+    if owner.__module__ == "pydantic.main" and is_pydantic(type(value)):
+        shown = list(value.__repr_args__())  # the class may mask a field there
+        return [name for name, _ in shown] if all(name and getattr(value, name, None) is item for name, item in shown) else None
     if method is msgspec.Struct.__repr__:
         return None if value.__struct_config__.repr_omit_defaults else tuple(value.__struct_fields__)
     code = getattr(getattr(method, "__wrapped__", method), "__code__", None)
     generator = "" if code is None else code.co_qualname.partition(".")[0]
+    if code is not None and code.co_filename.startswith("<attrs generated"):
+        has_formatter = any(callable(field.repr) for field in owner.__attrs_attrs__)  # it may mask a secret
+        return None if has_formatter else [name for name in list_fields(owner) or () if name not in list_hidden(owner)]
     if generator == "namedtuple":
         return tuple(owner._fields)
     if generator == "__create_fn__":

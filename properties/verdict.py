@@ -108,7 +108,7 @@ class Evidence(msgspec.Struct, frozen=True):
 
 
 def flatten_items(values: Iterable[object]) -> tuple[int | str, ...]:
-    """Return the distinct integers and strings in some values and their nested tuples, for `Evidence.items`."""
+    """Return the distinct integers and strings in some values and their nested tuples and dicts, for `Evidence.items`."""
     found: dict[int | str, None] = {}
     pending = list(values)[::-1]
     while pending:
@@ -117,6 +117,8 @@ def flatten_items(values: Iterable[object]) -> tuple[int | str, ...]:
             value = value.decode(errors="replace")
         if isinstance(value, tuple):
             pending += reversed(value)
+        elif isinstance(value, dict):
+            pending += reversed(value.items())
         elif type(value) is int or (type(value) is str and value):
             found[value] = None
     return tuple(found)

@@ -27,7 +27,7 @@ Other packages import only the following modules, and from each only the names t
 - To run a script as a process host: `apps.command`, `apps.process_app`, `processes.engine`, `processes.folders`, `processes.instance`,
   `processes.guest.killpoint_script`.
 - To describe a run: `schedule`, `base.budgets`, `noise`, `record`, `recording`, `recording.trace`, `codec`, `faults.message_noise`,
-  `net.message_kinds`, `devices.clock`, `recording.result_views`.
+  `net.message_kinds`, `devices.clock`.
 - To execute it: `base.run_options`, `session`, `rerun`, `recovery`, `world`, `machine`, `processes`, `activation.patching`,
   `engines.watchdog`, `workload.awaited`, `workload.call_targets`, `workload.duration`, `workload.stuck`.
 - To report errors: `base.doubts`, `base.frame_lines`, `base.frames`, `base.platform`, `base.user_errors`, `engines.error_log`,
@@ -53,7 +53,7 @@ A real run must treat a scenario as a simulated run does, so `real/` also shares
   `workload.written_keys`, `recovery.finals`, `recovery.read_back`.
 - For faults: `devices.memory`, `disk.errors`, `session.injection`, `injecting.fault_ends`, `injecting.membership`, `injecting.targeting`.
 - For the end of a run: `session.ending`, `recording.monitoring`.
-- For hosts: `interpose.process.times`, `recording.results`, `threaded.waiter`, `threaded.wrappers`.
+- For hosts: `interpose.process.times`, `threaded.waiter`, `threaded.wrappers`.
 - For the files of apps: `apps.imports`, `cpython.objects`, `fs.filesystem`, `fs.paths`, `interpose.filesystem.files`,
   `sqlite.library`.
 

@@ -37,7 +37,7 @@ import msgspec
 from .. import __version__
 from ..properties._support.atomic_write import write_atomically
 from ..properties.history import Value
-from ..properties.values import Decoder
+from ..properties.values import Decoder, restore
 from .fault import Fault
 from .faults import RollingRestart
 from .faults.installed import INSTALLED, find_kind
@@ -474,7 +474,7 @@ class _Decoder:
 
     def _settings(self, document: dict[str, object]) -> dict[str, Value]:
         try:
-            return {str(name): self._read_value(value) for name, value in self._field(document, "settings", dict, {}).items()}
+            return {str(name): restore(self._read_value(value)) for name, value in self._field(document, "settings", dict, {}).items()}
         except ValueError as error:
             raise self.fail(f'"settings": {error}', "settings") from None
 
@@ -544,7 +544,8 @@ class _Decoder:
     def _convert_arguments(self, call: Call) -> Call:
         spec = self._operations.get(call.operation)
         types = spec.types if spec is not None else {}
-        arguments = {name: self._read_value(value, types.get(name)) for name, value in call.arguments.items()}
+        # `Call` has taken snapshots of the JSON.
+        arguments = {name: self._read_value(restore(value), types.get(name)) for name, value in call.arguments.items()}
         return msgspec.structs.replace(call, arguments=arguments)
 
     def _read_value(self, data: object, annotation: object = None) -> Value:
@@ -556,7 +557,7 @@ class _Decoder:
         tagged = fields.get(FAULT_FIELDS)
         if self._has_tags and len(fields) == 1 and isinstance(tagged, dict):
             try:
-                fault = kind(**{**kind.if_not_stored, **{name: self._read_value(data) for name, data in tagged.items()}})  # type: ignore[arg-type]
+                fault = kind(**{**kind.if_not_stored, **{name: restore(self._read_value(data)) for name, data in tagged.items()}})
             except TypeError as error:
                 raise ValueError(f"fault {kind.kind()}: {error}") from None
             msgspec.convert(fault.duration, float)

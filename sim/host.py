@@ -136,11 +136,10 @@ class Host(Protocol):
 
         Args:
             to: The name of the receiving host.
-            body: An immutable value, such as a tuple or a frozen dataclass.
+            body: A value, such as a dict, a tuple or a dataclass.  The receiver gets its own copy.
 
         Raises:
             LookupError: There is no host of that name.
-            TypeError: `body` is mutable.
         """
         ...
 
@@ -155,7 +154,7 @@ class Host(Protocol):
 
         Args:
             to: The name of the receiving host.
-            body: An immutable value.
+            body: A value, as for `send`.
             timeout: The longest wait, in seconds.
 
         Returns:
@@ -170,7 +169,7 @@ class Host(Protocol):
         """Publish values of this host's state for properties and faults to use.
 
         Args:
-            **values: Immutable values, such as `role`, `term`, `phase` or `state_hash`.
+            **values: Values such as `role`, `term`, `phase` or `state_hash`.  They are copied.
         """
         ...
 

@@ -29,6 +29,7 @@ import msgspec
 from trio.lowlevel import RunVar
 
 from ..properties.history import Value
+from ..properties.values import SCALARS, restore
 from .base.exit_status import is_clean_exit
 from .devices.clock import MachineClock
 from .devices.entropy import Entropy
@@ -402,6 +403,8 @@ class Delivery(msgspec.Struct):
     request: int
     index: int
     sent: float
+    is_snapshot: bool = False
+    """Whether the body travels as a snapshot, from which the receiver gets its own object."""
     receiver: SimHost | None = None
     sent_by: str = ""
     """If the sender has a twin, the name of the copy that sent it and gets the reply."""
@@ -458,7 +461,7 @@ class SimHost:
     @property
     def settings(self) -> dict[str, Value]:
         """The scenario's parameters."""
-        return dict(self.world.settings)
+        return {name: value if type(value) in SCALARS else restore(value) for name, value in self.world.settings.items()}
 
     @property
     def memory_limit(self) -> int | None:
@@ -569,8 +572,7 @@ class SimHost:
         """Publish values of this host's state; see the Host protocol."""
         machine = self._machine
         if machine.handle is self:
-            machine.world.event_log.observed(machine, values)
-            machine.observed.update(values)
+            machine.observed.update(machine.world.event_log.observed(machine, values))
 
     def sometimes(self, name: str, condition: object = True) -> None:
         """Record whether a condition holds; see the Host protocol."""

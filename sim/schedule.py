@@ -24,6 +24,7 @@ import msgspec
 
 from ..properties.history import Value, safe_repr
 from ..properties.values import SCALARS
+from ..properties.values.snapshots import take_template
 from .base.budgets import BUDGETS, QUORUM_SAFE, UNLIMITED
 from .base.decisions import (
     CollectionNoise,
@@ -44,7 +45,6 @@ from .fault import Fault
 from .fs.models import EXT4, MODELS, POSIX
 from .injecting.targeting import CHILD_POINT, UNSYNCED
 from .recording.certificates import RealValidity
-from .recording.result_views import drop_views
 
 __all__ = ["BUDGETS", "EXT4", "MODELS", "QUORUM_SAFE", "READ_BACK", "UNLIMITED", "UNSYNCED", "UPTIME", "Action", "Boundary", "Call"]
 __all__ += ["CollectionNoise", "DelayNoise", "DiskNoise", "Inject", "MessageNoise", "Noise", "Override", "Place", "PreemptNoise"]
@@ -154,9 +154,9 @@ class Call(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_field
 
     def __post_init__(self) -> None:
         if isinstance(self.arguments, Mapping) and not SCALARS.issuperset(map(type, self.arguments.values())):
-            plain = {name: drop_views(value) for name, value in self.arguments.items()}
-            if any(plain[name] is not value for name, value in self.arguments.items()):
-                msgspec.structs.force_setattr(self, "arguments", plain)
+            snapshots = {name: take_template(value) for name, value in self.arguments.items()}
+            if any(snapshots[name] is not value for name, value in self.arguments.items()):
+                msgspec.structs.force_setattr(self, "arguments", snapshots)
 
     def __repr__(self) -> str:
         try:

@@ -90,7 +90,7 @@ def _is_plain(value: Any, depth: int = 0) -> bool:
         return bool(-(2**63) <= value < 2**64)
     if kind is float:
         return not math.isnan(value)
-    if kind is tuple or kind is list:
+    if kind is tuple:
         return depth < MAX_DEPTH and all(_is_plain(item, depth + 1) for item in value)
     return value is None or kind is bool
 

@@ -45,6 +45,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from ..properties.history import Value
+from ..properties.values.snapshots import take_template
 from ..properties.verdict import Status, Verdict
 from .activation.drive import Drive
 from .activation.teardown import collect, open_worlds, tear_down_programs
@@ -76,7 +77,7 @@ from .recording.digest import BLOCK, Tag
 from .recording.event_log import EventLog
 from .recording.last_output import list_last_output, list_printed_errors
 from .recording.outcomes import UnsyncedLoss
-from .recording.payload import encode
+from .recording.payload import capture
 from .threaded.context import stop_if_halted
 from .threaded.engine import ThreadEngine
 from .trio_engine.batches import Batch, TaskTrap
@@ -177,7 +178,7 @@ class World:
         self.targeting.after_strike = stop_if_halted
         self.membership: Roster[Machine] = Roster(self)
         self.seed: int = config.seed
-        self.settings = dict(config.settings or {})
+        self.settings = {name: take_template(value) for name, value in (config.settings or {}).items()}
         self.tolerates = config.tolerates
         self.max_faulty: int | None = None
         """How many hosts may be forked or lose durable data.  See `affords_damage`."""
@@ -418,9 +419,10 @@ class World:
     def tell(self, host: str, body: Value) -> None:
         """Send a host a message from outside the simulation.  It arrives without delay."""
         machine = self.machines[host]
+        body, payload = capture(body)
         self._ends += 1
-        message = _OutsideMessage("world", host, body, 0, 0, self.event_log.index, self.now, strike=self.strike_index)
-        self.note((Tag.TELL, self.now, machine.index, encode(body, "world", host)))
+        message = _OutsideMessage("world", host, body, 0, 0, self.event_log.index, self.now, is_snapshot=True, strike=self.strike_index)
+        self.note((Tag.TELL, self.now, machine.index, payload))
         self.schedule_delivery(self.now, -1, self._ends, message, machine)  # no host has the index -1, so no keys collide
 
     def _invoke(self, call: Callable[[], None]) -> None:

@@ -205,8 +205,8 @@ def _collect_scalars(values: Iterable[Value]) -> dict[Value, None]:
     found: dict[Value, None] = {}
     level = dict.fromkeys(values)
     while level:
-        found |= {value: None for value in level if type(value) is not tuple}
-        level = dict.fromkeys(chain.from_iterable(value for value in level if type(value) is tuple))
+        found |= {value: None for value in level if not isinstance(value, tuple)}
+        level = dict.fromkeys(chain.from_iterable(value for value in level if isinstance(value, tuple)))
     return found
 
 

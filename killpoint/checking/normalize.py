@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from ..properties.history import Operation, Value
 from ..properties.readers.values import argument_of, result_of
 from ..properties.values.kinds import View, list_fields
+from ..properties.values.snapshots import FrozenDict, FrozenList
 
 __all__ = [
     "SETTING",
@@ -34,6 +35,7 @@ OLD = frozenset({"before", "expect", "expected", "from", "old"})
 NEW = frozenset({"after", "new", "to", *VALUE})
 
 NAMES = KEY | OLD | NEW
+_MAPS = frozenset({tuple, FrozenDict})
 
 Fields: TypeAlias = "dict[str, tuple[frozenset[str], ...]]"
 
@@ -172,8 +174,8 @@ def index_records(operations: Sequence[Operation]) -> Sequence[Operation]:
 
 
 def _index(value: Value) -> Value:
-    if type(value) is tuple:
-        return tuple(map(_index, value))
+    if type(value) is tuple or type(value) is FrozenList:
+        return type(value)(map(_index, value))
     if (parts := _unpack(value)) is value or not isinstance(parts, tuple):
         return value
     fields = _Fields(map(_index, parts))
@@ -184,11 +186,10 @@ def _index(value: Value) -> Value:
 def convert_named_arguments(operations: Sequence[Operation]) -> Sequence[Operation]:
     """Convert named arguments to positional ones: `put {"key": "x", "value": 1}` becomes `put ("x", 1)`.
 
-    The readers represent a map as (name, value) pairs.  A register's value could itself be such a map, so register operations are given
+    A map is a dict or a tuple of (name, value) pairs.  A register's value could itself be such a map, so register operations are given
     keys only if all of them name one.
     """
-    nested = (one.argument for one in operations if type(one.argument) is tuple and tuple in map(type, one.argument))
-    if not any(_has_names(given) or _has_names(given[-1]) for given in nested):
+    if not any(_has_names(one.argument) for one in operations if type(one.argument) in _MAPS):
         return operations
     calls = [one for one in operations if one.function in REGISTERS]
     registers = bool(calls) and all(_order_fields(one.argument, REGISTERS[one.function]) for one in calls)
@@ -196,19 +197,27 @@ def convert_named_arguments(operations: Sequence[Operation]) -> Sequence[Operati
 
 
 def _has_names(value: Value) -> bool:
-    """Return True if the value starts with a (name, value) pair whose name is a known field name."""
+    """Return True if the value or its last item is a map with a known field name."""
+    if type(value) is tuple and not _MAPS.isdisjoint(map(type, value)):
+        return _is_named(value) or _is_named(value[-1])
+    return type(value) is FrozenDict and _is_named(value)
+
+
+def _is_named(value: Value) -> bool:
+    if type(value) is FrozenDict:
+        return not NAMES.isdisjoint(value)
     return type(value) is tuple and value[:1] != () and type(value[0]) is tuple and value[0][:1] != () and value[0][0] in NAMES
 
 
 def _by_name(one: Operation, fields: Fields, *, registers: bool) -> Operation:
     given = one.argument
     names = fields.get(one.function)
-    if names is None or not isinstance(given, tuple):
+    if names is None or not isinstance(given, tuple | dict):
         return one
     parts = _order_fields(given, names)
     if not parts:
         # A compare-and-set may have the form (key, named fields).
-        inner = _order_fields(given[1], names) if one.function == "cas" and len(given) == 2 else ()
+        inner = _order_fields(given[1], names) if one.function == "cas" and _is_pair(given) else ()
         return replace(one, argument=(given[0], inner)) if inner else one
     if registers:
         key, *rest = parts
@@ -221,6 +230,8 @@ def _by_name(one: Operation, fields: Fields, *, registers: bool) -> Operation:
 
 def _order_fields(fields: Value, names: Sequence[frozenset[str]]) -> tuple[Value, ...]:
     """Return the values of named fields in the order of `names`, or () if the fields do not match the names."""
+    if isinstance(fields, dict):
+        fields = tuple(fields.items())
     if not isinstance(fields, tuple) or len(fields) != len(names):
         return ()
     if not all(isinstance(field, tuple) and len(field) == 2 for field in fields):

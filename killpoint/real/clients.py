@@ -8,9 +8,10 @@ from functools import partial
 import trio
 
 from ..properties.history import Complete, Invoke, Outcome, Value, is_refusal
+from ..properties.values import CopyError
+from ..sim.base.frames import defined_at
 from ..sim.http.client import HttpCalls, Login
-from ..sim.recording.payload import encode_recorded
-from ..sim.recording.results import freeze_result
+from ..sim.recording.payload import UnfitValueError, capture, capture_result, copy_values, describe_unfit
 from ..sim.scenario import OperationSpec, Scenario
 from ..sim.scenario.earlier_results import EarlierResults
 from ..sim.schedule import Call
@@ -92,7 +93,10 @@ class ClientRunner:
         """Run an operation and record its invocation and completion.  Call `mark_busy` first."""
         values = tuple(action.arguments[name] for name in spec.arguments)
         argument = None if not values else values[0] if len(values) == 1 else values
-        encode_recorded(argument, f"operation {spec.name} is called with", "draw a tuple (of a strategy: .map(tuple))")
+        try:
+            capture(argument)
+        except CopyError as unfit:
+            raise describe_unfit(f"operation {spec.name} is called with", argument, unfit, defined_at(spec.function)) from None
         began = self._now()
         invoke = Invoke(0, 0.0, self._process, self._number(), spec.name, argument)
         detail: Mapping[str, Value] = {"process": self._process, "operation": invoke.operation, "function": spec.name, "argument": argument}
@@ -101,16 +105,19 @@ class ClientRunner:
         calls = HttpCalls(spec.name, spec.timeout, lambda server, _port: partial(self._has_ended, server, began))
         self.client.http.begin(calls, self.login)
         try:
-            ended = await self._execute(self._scenario, spec, self.client, action.arguments)
+            ended = await self._execute(self._scenario, spec, self.client, copy_values(action.arguments))
             outcome, result, error = revise_outcome(ended, calls)
-            result, _ = freeze_result(result, spec.name, (*self._scenario.properties, *self._scenario.liveness))
-        except trio.Cancelled:
+        except (trio.Cancelled, UnfitValueError):
             raise  # the run is over
         except BaseException as raised:  # noqa: BLE001  # a bug in the operation counts as a host crash
             self._diary.write(self._now(), "crash", self.client.name, crash_detail(raised))
             self.dead = True
             self.idle.set()
             return
+        try:
+            result, _ = capture_result(result)
+        except CopyError as unfit:
+            raise describe_unfit(f"operation {spec.name} returns", result, unfit, defined_at(spec.function)) from None
         for doubt in calls.doubts.values():
             self._diary.add_doubt(doubt)
         complete = Complete(0, 0.0, self._process, invoke.operation, outcome, result, error)

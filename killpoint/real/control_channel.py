@@ -22,7 +22,10 @@ from ..properties.history import Value
 from ..sim.base.frames import innermost_user_frame
 from .wire import frame
 
-__all__ = ["BoundaryHit", "ControlChannel", "HostEvent", "Key", "ProcessChannel", "crash_detail", "make_host_event"]
+__all__ = ["UNFIT_VALUE", "BoundaryHit", "ControlChannel", "HostEvent", "Key", "ProcessChannel", "crash_detail", "make_host_event"]
+
+UNFIT_VALUE = "unfit-value"
+"""The kind of the event that reports an object that is not a value.  The run then ends with an error, and without a verdict."""
 
 Key: TypeAlias = tuple[str, int, int]
 """A message's identity across processes: sender, sender's incarnation and send count."""

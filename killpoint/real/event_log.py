@@ -13,8 +13,9 @@ import msgspec
 
 from ..properties.history import Event, Incident, Observe, Value
 from ..sim.base.doubts import Doubt
+from ..sim.recording.payload import UnfitValueError
 from ..sim.recording.trace import TraceEvent
-from .control_channel import HostEvent, Key
+from .control_channel import UNFIT_VALUE, HostEvent, Key
 
 __all__ = ["RealEventLog"]
 
@@ -80,7 +81,9 @@ class RealEventLog:
         self._entries[number - 1] = msgspec.structs.replace(entry, detail={**entry.detail, **more})
 
     def append_host_event(self, host: str, incarnation: int, happening: HostEvent) -> None:
-        """Append an event that a host reported."""
+        """Append an event that a host reported.  Raise `UnfitValueError` if the host had an object that is not a value."""
+        if happening.kind == UNFIT_VALUE:
+            raise UnfitValueError(happening.detail["message"])
         time = happening.time - self.began
         detail = happening.detail
         event = Observe(0, 0.0, host, incarnation, detail) if happening.kind == "observe" else None

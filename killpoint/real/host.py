@@ -1,6 +1,6 @@
 """The `Host` protocol over a TCP transport, a folder and the system clock.
 
-Programs get the simulator's guarantees: sending does not block, bodies are immutable, a reply reaches its request, and every disk operation
+Programs get the simulator's guarantees: sending does not block, bodies are copied, a reply reaches its request, and every disk operation
 is a trio checkpoint.
 """
 
@@ -14,11 +14,12 @@ from typing import Any
 import msgspec
 
 from ..properties.history import Value
+from ..properties.values import CopyError, restore
 from ..sim.http.client import HttpClient
 from ..sim.machine import UnknownHost
 from ..sim.noise import keyed_integer
-from ..sim.recording.payload import encode, encode_observed
-from .control_channel import ControlChannel, Key, make_host_event
+from ..sim.recording.payload import capture, capture_observed, describe_unfit
+from .control_channel import UNFIT_VALUE, ControlChannel, Key, make_host_event
 from .disk import RealDisk
 from .link_filter import LinkFilter
 from .mailbox import PLAIN, REPLY, REQUEST, Mailbox
@@ -61,7 +62,7 @@ class RealMessage:
         self._host = host
         self._parcel = parcel
         self.sender = sender
-        self.body: Value = parcel.body
+        self.body: Value = restore(parcel.body)
 
     def reply(self, body: Value) -> None:
         """Send a reply.  The reply to a plain message is also a plain message."""
@@ -107,7 +108,11 @@ class RealHost(Mailbox[RealMessage]):
         """Report a send to the supervisor and pass the message to the transport."""
         if to not in self.transport.hosts:
             raise UnknownHost(f"{self.name} sends to {to!r}, but this run has only {', '.join(self.transport.hosts)}")
-        encode(body, self.name, to)  # raises if the body cannot be sent
+        try:
+            body, _ = capture(body)
+        except CopyError as error:
+            self._report_unfit(describe_unfit(f"{self.name} sends {to} the message", body, error))
+            return
         self._line.hit("send")
         self._sends += 1
         key = self.name, self.incarnation, self._sends
@@ -127,7 +132,7 @@ class RealHost(Mailbox[RealMessage]):
         if parcel.form != REPLY:
             self._put.send_nowait(RealMessage(self, sender, parcel))
         else:
-            self._accept_reply(sender, parcel.request, parcel.body)
+            self._accept_reply(sender, parcel.request, restore(parcel.body))
 
     def _report_drop(self, sender: str, to: str, parcel: TransportMessage, why: str) -> None:
         self._line.report_event(make_host_event("drop", {"to": to, "sender": sender, "body": parcel.body, "why": why}, cause=parcel.key))
@@ -136,8 +141,15 @@ class RealHost(Mailbox[RealMessage]):
 
     def observe(self, **values: Value) -> None:
         """Report named values of this host's state to the supervisor."""
-        encode_observed(values, self.name)  # raises if a value cannot be recorded
+        try:
+            values, _ = capture_observed(values)
+        except CopyError as error:
+            self._report_unfit(describe_unfit(f"{self.name} observes", values, error))
+            return
         self._line.report_event(make_host_event("observe", values))
+
+    def _report_unfit(self, error: Exception) -> None:
+        self._line.report_event(make_host_event(UNFIT_VALUE, {"message": str(error)}))
 
     def sometimes(self, name: str, condition: object = True) -> None:
         """Do nothing.  These conditions are counted only in simulated runs."""

@@ -12,7 +12,8 @@ from typing import cast
 from ..properties._secrets.masking import LONGEST_SECRET, mask, mask_ends, note_variable
 from ..properties._support.phrases import escape_unprintable
 from ..properties.history import Value, call_text, render
-from ..sim.net.message_kinds import MESSAGE_TAG, NAMELESS, strip_id
+from ..properties.values.kinds import get_class
+from ..sim.net.message_kinds import MESSAGE_TAG, NAMELESS, find_tag, strip_id
 from ..sim.recording.trace import TraceEvent
 from .cells import name_cells
 from .segments import label_segment, segment_of
@@ -135,16 +136,18 @@ def value_text(value: Value, limit: int = 400) -> str:
 
 
 def message_name(body: Value) -> str:
-    """Return a short name for a message: the class of a struct, the first word of a tuple or string, or else its type.
+    """Return a short name for a message: the class of a record, the tag of a dict, the first word of a tuple or string, or its type.
 
     A tuple that begins with an id, as `(id, body)` does, has the name of its second field.
     """
     named = strip_id(body)
     field = named[0] if isinstance(named, tuple) and named else named
+    if isinstance(field, dict):
+        field = find_tag(field)
     if isinstance(field, str) and (word := MESSAGE_TAG.match(mask(field[:LONGEST_SECRET]))):
         return word[0]
-    name = type(field).__name__
-    return type(body).__name__ if name in NAMELESS else name
+    name = get_class(field).__name__
+    return get_class(body).__name__ if name in NAMELESS else name
 
 
 def loss_text(kept: int, unsynced: int, unit: str) -> str:

@@ -221,6 +221,8 @@ def _repeats(before: Value, body: Value) -> bool:
         return before == body
     if isinstance(body, msgspec.Struct):
         pairs = [(name, getattr(before, name), getattr(body, name)) for name in body.__struct_fields__]
+    elif isinstance(before, dict) and isinstance(body, dict) and before.keys() == body.keys():
+        pairs = [(name, before[name], item) for name, item in body.items()]
     elif isinstance(before, tuple) and isinstance(body, tuple) and len(before) == len(body):
         pairs = [("", old, new) for old, new in zip(before, body, strict=True)]
     else:

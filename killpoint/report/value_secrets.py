@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from enum import Enum
@@ -12,6 +13,7 @@ from weakref import WeakKeyDictionary
 
 from ..properties._secrets.masking import note_hidden, note_stored, note_variable
 from ..properties._secrets.secret_patterns import is_distinctive
+from ..properties.values.snapshots import FrozenRecord, restore
 from ..sim.processes.guest.killpoint_hiding import Hiding, find_hiding
 from ..sim.processes.guest.killpoint_secrets import list_named_strings
 
@@ -49,14 +51,14 @@ def note_value_secrets(value: object, name: str = "") -> None:
 def list_parts(value: object, name: str = "") -> Iterator[Part]:
     """Yield the innermost parts of nested containers and records."""
     pending = [Part(value, name)]
-    visited: set[tuple[int, bool]] = set()
+    visited: dict[tuple[int, bool], object] = {}  # the reference keeps the id of a restored part from being reused
     while pending:
         part = pending.pop()
         inner = _split(part.value)
         if inner is None:
             yield part
         elif (key := (id(part.value), part.is_hidden)) not in visited:
-            visited.add(key)
+            visited[key] = part.value
             pending += [each._replace(is_hidden=True) if part.is_hidden else each for each in reversed(inner)]
 
 
@@ -73,6 +75,8 @@ def read_attributes(value: object) -> Iterator[tuple[str, object]]:
 
 def _split(value: object) -> list[Part] | None:
     """Return the direct parts of a value, or None if it is not a container or a record."""
+    if isinstance(value, FrozenRecord):  # its class decides which fields are hidden
+        value = restore(value)
     kind = type(value)
     if value is None or kind in (str, bytes, int, float, bool):
         return None
@@ -80,7 +84,7 @@ def _split(value: object) -> list[Part] | None:
         return [Part(value._value_)]
     if isinstance(value, dict | MappingProxyType):
         return [*map(Part, value), *(Part(item, key if isinstance(key, str) else "") for key, item in value.items())]
-    if isinstance(value, tuple | list | set | frozenset) and not hasattr(kind, "_fields"):
+    if isinstance(value, tuple | list | set | frozenset | deque) and not hasattr(kind, "_fields"):
         match value:
             case (str(name), str(item)) if is_distinctive(item):  # a header, or an entry of a frozen mapping
                 return [Part(name), Part(item, name)]

@@ -28,6 +28,7 @@ from ..explore.support.options import current
 from ..properties._support.phrases import escape_unprintable
 from ..properties.graph import GrowingGraph, HistoryGraph
 from ..properties.history import Complete, History, Invoke, Outcome, Value, is_refusal
+from ..properties.values import restore
 from ..properties.verdict import Status
 from ..report.text import strike_text
 from ..run import Run
@@ -38,7 +39,6 @@ from ..sim.engines.debugging import ignoring_breakpoints
 from ..sim.fault import Fault
 from ..sim.faults import CompromiseKey, Heal, Kill, NoticeTheft, Partition, Pause, PowerLoss, Restart, Resume, Split
 from ..sim.record import Record, Strike
-from ..sim.recording.result_views import drop_views
 from ..sim.recovery import list_promises
 from ..sim.scenario import Failed, Scenario, ScenarioError, Unique, Unknown
 from ..sim.scenario.placeholders import fill
@@ -48,7 +48,7 @@ from ..sim.schedule import MODELS, QUORUM_SAFE, UNLIMITED, Action, Boundary, Cal
 from ..sim.session import LINGER, Session, run
 from .errors import ClusterError, PropertyFailedError, UndecidedError, is_failure
 from .guard_warnings import warn_about_guards
-from .refusals import make_refusal
+from .refusals import mark_refusal
 from .script_gaps import note_undecided, report_script_doubts
 from .scripts import is_final_attempt, save_script, script_path
 
@@ -115,11 +115,11 @@ class PendingCall:
         if self._complete is None:
             raise Unknown(f"{self.operation} of {self.client} has not ended: its client is paused, or the run is over")
         if is_refusal(self._complete):
-            raise make_refusal(self._cluster._kp_session.operations[self.operation].raises, self._complete)
+            refusals = self._cluster._kp_session.world.event_log.refusals or {}
+            raise mark_refusal(refusals.get(self._complete.operation, Failed(self._complete.error)))
         if self._complete.outcome is not Outcome.OK:
             raise (Failed if self._complete.outcome is Outcome.FAIL else Unknown)(self._complete.error)
-        views = self._cluster._kp_session.world.event_log.result_views or {}
-        return views.get(self._complete.operation, self._complete.result)
+        return restore(self._complete.result)
 
     def __repr__(self) -> str:
         state = self._complete.outcome.value if self.done and self._complete is not None else "pending"
@@ -219,7 +219,7 @@ class Cluster:
         self.scenario = scenario
         self._kp_session = session
         self._kp_kind = type(session.scenario)
-        session.world.event_log.keep_result_views()
+        session.world.event_log.keep_refusals()
         self._kp_check = check
         self._kp_infer_budget = False
         self._kp_saves = True
@@ -276,7 +276,7 @@ class Cluster:
     def _kp_fill_unique(self, operation: str, given: Mapping[str, Value]) -> dict[str, Value]:
         """Return the arguments in the order of `@operation`, with their placeholders and the missing `unique` ones filled in."""
         numbers, random = self._kp_count_unique(), Random(f"{self._kp_unique} {self.now}")
-        given = {name: fill(drop_views(value), numbers, random.choice) for name, value in given.items()}
+        given = {name: fill(value, numbers, random.choice) for name, value in given.items()}
         operations = self._kp_session.operations
         declared = operations[operation].arguments if operation in operations else {}
         passed = Call(self.now, "", operation, given)
@@ -298,9 +298,7 @@ class Cluster:
     def call(self, operation: str, /, *values: Value, client: str | None = None, **arguments: Value) -> Any:
         """Invoke an operation, wait until it ends, and return its result.
 
-        The result is immutable at any depth.  A list is a tuple that also equals the list.  A dict is a tuple of its sorted pairs, which also
-        has `in`, lookup by key, `get`, `keys`, `values`, `items` and `==` with a dict.  Iteration gives the pairs, and so does an integer
-        index within the length, so use `get` for integer keys.  A result can be passed to another call.
+        The operation gets its own copy of each argument, and the caller its own copy of the result.
 
         Args:
             operation: The name of an `@operation` of the scenario.
@@ -309,7 +307,7 @@ class Cluster:
             arguments: Its arguments by name.  One that is declared `unique` may be left out.
 
         Raises:
-            Failed: the operation certainly did not take effect.  After a refusal, the exception also has the class from its `raises`.
+            Failed: the operation certainly did not take effect.  A refusal is also the exception that the operation raised.
             Unknown: the operation timed out or lost its connection, so it may or may not have taken effect.
             ScenarioError: there is no such operation or client, or the arguments do not fit.
             ClusterError: the client stayed busy, down or paused.

@@ -247,7 +247,7 @@ class _ObservedDuplicates(_DuplicateMonitor):
         self._applied = True
         items = event.values[key]
         if not isinstance(items, tuple):
-            raise HistoryError(f"{event.host} observed {key}={render(items)}, but NoDuplicates needs a tuple of items")
+            raise HistoryError(f"{event.host} observed {key}={render(items)}, but NoDuplicates needs a list of items")
         return self._check_distinct(items, f"what {event.host} observed as {key}", event)
 
 

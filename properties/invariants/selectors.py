@@ -50,15 +50,15 @@ def format_items(items: Iterable[Value]) -> str:
 def results_of(function: str) -> Selector:
     """Return a selector for the items in the result of each ok call of `function`.
 
-    The selector raises `HistoryError` if such a result is neither a tuple nor a frozenset.
+    The selector raises `HistoryError` if such a result is not a list, a tuple or a set.
     """
 
     def select(operation: Operation) -> Iterable[Value] | None:
         if operation.function != function or not operation.ok:
             return None
         if not isinstance(operation.result, tuple | frozenset):
-            instead = f"return a tuple, or give the property a function from an Operation to its items in place of {function!r}"
-            raise HistoryError(f"{operation.describe()}: a property needs the items of this result, but it is not a tuple: {instead}")
+            instead = f"return a list, or give the property a function from an Operation to its items in place of {function!r}"
+            raise HistoryError(f"{operation.describe()}: a property needs the items of this result, but it is not a list: {instead}")
         return operation.result
 
     return select

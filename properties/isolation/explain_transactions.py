@@ -56,7 +56,7 @@ def format_txn_value(value: Value, *items: Value) -> str:
     """Format a value for a sentence.  Shorten a long list to the part that contains `items`, or else to its end."""
     if isinstance(value, str) and len(value) <= LONGEST and WORD.fullmatch(value):
         return value
-    if type(value) is not tuple:
+    if not isinstance(value, tuple) or hasattr(value, "_fields"):
         return render(value)
     places = [value.index(item) for item in items if item in value]
     stop = max(max(places, default=len(value) - 1) + 1, min(SHOWN, len(value)))

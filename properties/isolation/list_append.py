@@ -111,7 +111,7 @@ class ListAppendHistory(Transactions):
                 log.appended += 1
                 continue
             wanted, place, _unknown = one
-            if wanted != function or place != key or function != READ or not (value is None or value.__class__ is tuple):
+            if wanted != function or place != key or function != READ or not (value is None or isinstance(value, tuple)):
                 return True
             if first:
                 log.readers.append(number)

@@ -82,11 +82,11 @@ class Transactions(ABC):
             asked: Any = operation.argument
             told: Any = operation.result
             try:
-                if asked.__class__ is not tuple:
+                if not isinstance(asked, tuple):
                     raise self.malformed_error(operation)
                 if operation.outcome is not OK or told is None:
                     collect_writes(number, operation)
-                elif told.__class__ is not tuple or collect_all(number, asked, told):
+                elif not isinstance(told, tuple) or collect_all(number, asked, told):
                     raise self.malformed_error(operation)
             except SpecificationError:
                 raise

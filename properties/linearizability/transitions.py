@@ -10,6 +10,8 @@ from collections.abc import Sequence
 
 from ..history import Operation, Value, call_text, render, safe_repr
 from ..specification import Call, Refusal, Specification, SpecificationError, State, call_of
+from ..values.kinds import Snapshot
+from ..values.parts import list_parts
 from .suffix_model import find_plain_model
 
 __all__ = ["TransitionTable", "enumerate_states"]
@@ -134,5 +136,9 @@ def enumerate_states(steps: TransitionTable, returns: int) -> TransitionTable | 
 
 
 def _type_signature(value: Value) -> Value:
-    """Return the type of a value, recursing into tuples."""
-    return tuple(map(_type_signature, value)) if type(value) is tuple else type(value)
+    """Return the type of a value, recursing into tuples and snapshots."""
+    if type(value) is tuple:
+        return tuple(map(_type_signature, value))
+    if isinstance(value, Snapshot):
+        return type(value), *map(_type_signature, list_parts(value) or ())
+    return type(value)

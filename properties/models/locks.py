@@ -200,7 +200,7 @@ def _clients_from_results(operations: Sequence[Operation], *, keyed: bool) -> di
         if keyed and isinstance(given, tuple) and isinstance(result, tuple):
             given, result = given[-1], result[-1]
         client = _get_map_field(result, "client")
-        if one.ok and isinstance(result, tuple) and client not in (None, result, given) and _get_map_field(given, "client") == given:
+        if one.ok and client not in (None, result, given) and _get_map_field(given, "client") == given:
             found[one.process] = client
     if found:
         numbers = {int(one.process): one.pending for one in operations if one.process.isdecimal()}
@@ -226,7 +226,9 @@ def _extract_token(call: Call) -> int | float | None:
 
 
 def _get_map_field(value: Value, name: str) -> Value:
-    """Return the field `name` of a map stored as a tuple of pairs.  Return `value` itself if it is not a map or lacks the field."""
+    """Return the field `name` of a dict or a tuple of pairs.  Return `value` itself if it is not a map or lacks the field."""
+    if isinstance(value, dict):
+        return value.get(name, value)
     if isinstance(value, tuple) and all(isinstance(pair, tuple) and len(pair) == 2 for pair in value):
         return next((pair[1] for pair in value if pair[0] == name), value)
     return value

@@ -90,6 +90,8 @@ def find_unusable_value(operations: Sequence[Operation]) -> SpecificationError |
 
 
 def _contains_nan(value: Value) -> bool:
+    if isinstance(value, dict):
+        return any(map(_contains_nan, value.values()))
     return any(map(_contains_nan, value)) if isinstance(value, tuple) else value != value
 
 

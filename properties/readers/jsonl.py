@@ -5,7 +5,8 @@
     {"type":"complete","index":1,"time":0.14,"process":"c1","operation":0,"outcome":"ok"}
 
 The optional `events` count lets a reader detect truncation.  `properties.values` encodes the types that JSON lacks.  A file has version 1
-unless it needs a tag beyond those in `TAGGED`, and version 3 only with a class that defines `__eq__`.  Blank lines are ignored.
+unless it needs a tag beyond those in `TAGGED`.  A class that defines `__eq__` needs version 3, and a mutable type version 4.
+Blank lines are ignored.
 """
 
 from __future__ import annotations
@@ -25,16 +26,18 @@ from .._support.unmasked_files import write_unmasked
 from ..history import Complete, Event, History, HistoryError, HistoryValidator, Incident, Invoke, Observe, Outcome, Value, render
 from ..values import Decoder, Encoder, RestoreError, StoreError, is_value
 from ..values.atoms import ATOMS, PARSERS
-from ..values.encoding import compares_by_identity, describe_record
-from ..values.kinds import DEEPEST, list_fields
-from ..values.parts import list_parts
+from ..values.encoding import FACTORIES, MUTABLE_TAGS, describe_record
+from ..values.kinds import DEEPEST, get_class, is_frozen_record, list_fields
+from ..values.parts import flatten, list_parts
+from ..values.records import compares_by_identity
+from ..values.snapshots import take_template
 from .columns import FAIL, INFO, INVOKE, OK, OTHER, ColumnHistory, Columns
 from .errors import ReadError
 
 __all__ = ["DEEPEST", "decode_history", "encode_history", "has_native_header", "simplify_value", "to_json_value", "write_history"]
 
 FORMAT: Literal["killpoint-history"] = "killpoint-history"
-VERSION = 3
+VERSION = 4
 LONGEST_HEADER = 4096
 LONGEST_LINE = 1 << 26
 LARGEST_INTEGER = 1 << 63
@@ -75,9 +78,17 @@ def encode_history(history: Iterable[Event]) -> bytes:
             raise HistoryError(f"event {event.index}: {error}") from None
         if len(lines[-1]) + 1 >= LONGEST_LINE:
             raise HistoryError(f"event {event.index} takes more than {LONGEST_LINE:,} bytes, so it could not be read back")
-    version = 1 if values.tags <= TAGGED.keys() else 2
-    header = {"format": FORMAT, "version": VERSION if values.distinct else version, "events": len(lines)}
+    header = {"format": FORMAT, "version": _choose_version(values), "events": len(lines)}
     return b"\n".join([encode(header), *lines, b""])
+
+
+def _choose_version(values: _HistoryEncoder) -> int:
+    """Return the oldest version that can hold the values."""
+    if not MUTABLE_TAGS.isdisjoint(values.tags):
+        return 4
+    if values.distinct:
+        return 3
+    return 1 if values.tags <= TAGGED.keys() else 2
 
 
 def write_history(history: Iterable[Event], path: str | Path) -> None:
@@ -210,7 +221,7 @@ def _read_header(file: BinaryIO, path: str) -> Header:
 
 
 class _HistoryEncoder(Encoder):
-    """Also accepts the lists, mutable records and subclasses of built-in types that a history built by hand may have."""
+    """Also accepts the subclasses of immutable built-in types that a history built by hand may have."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -224,7 +235,7 @@ class _HistoryEncoder(Encoder):
         """Return the number that a record shares with its equals, or None if no number can stand for its comparison."""
         if any(_equals(value, getattr(value, name)) for name in list_fields(type(value)) or ()):  # it also equals other types
             return None
-        known = self.distinct.setdefault(type(value), [])
+        known = self.distinct.setdefault(get_class(value), [])
         number = next((place for place, other in enumerate(known) if _equals(value, other)), len(known))
         if number >= _MOST_DISTINCT:
             return None
@@ -236,7 +247,9 @@ class _HistoryEncoder(Encoder):
 
     def encode_record(self, value: Any, depth: int) -> dict[str, Any]:
         data = super().encode_record(value, depth)
-        if compares_by_identity(type(value)):  # a further field keeps the stand-ins of different objects unequal
+        if is_frozen_record(type(value)) and compares_by_identity(
+            type(value)
+        ):  # a further field keeps the stand-ins of different objects unequal
             number, _ = self._identities.setdefault(id(value), (len(self._identities), value))
             data["fields"]["_kp_identity"] = number
         elif data.get("own_equality") and (equality := self._number_equals(value)) is not None:
@@ -253,15 +266,14 @@ class _HistoryEncoder(Encoder):
             self._reader.decode(data)
         return data
 
-    def encode_other(self, value: Any, depth: int) -> Any:
-        if list_fields(type(value)) is not None:
-            return self.encode_record(value, depth + 1)
-        if isinstance(value, list):
-            return self.encode(tuple(value), depth)
+    def name_factory(self, factory: Any) -> str | None:
+        return super().name_factory(factory) if factory in FACTORIES.values() else None  # no comparison needs it
+
+    def convert_other(self, value: Any) -> Any:
         base: Any
         for base in (str, int, float, bytes, tuple, frozenset, Fraction):
             if isinstance(value, base):
-                return self.encode(base(value), depth)
+                return base(value)
         raise HistoryError(_describe_unsupported(value))
 
     def select_attributes(self, value: object, fields: tuple[str, ...]) -> dict[str, object]:
@@ -320,7 +332,10 @@ def simplify_value(value: Value, error: type[Exception]) -> Value:
         return value.value
     if type(value) in ATOMS and type(value) is not int:
         return str(value)
-    parts = list_parts(value)
+    value = take_template(value)
+    if isinstance(value, bytes):
+        return bytes(value)
+    parts = list_parts(flatten(value))
     if parts is None:
         raise error(_describe_unsupported(value))
     return tuple(parts)

@@ -1,13 +1,18 @@
-"""The definition of a value: the immutable data in arguments, results, messages, observations and states.
+"""The definition of a value: the data in arguments, results, messages, observations and states.
+
+A value that crosses a boundary is copied in two steps.  `take_snapshot` makes a read-only copy, which schedules, histories and traces hold.
+`restore` makes a new object from it for each receiver.
 
 | module | job |
 | --- | --- |
 | `atoms` | the types without parts, and their text in a file |
-| `kinds` | the containers, and the test for a value |
+| `kinds` | the tests for a record and for a value |
+| `records`, `containers` | the state of a user's object, and a new object with that state |
+| `snapshots` | the read-only copies |
 | `classes` | the names of users' classes, and their lookup without an import |
 | `stand_ins` | replacements for the classes of a history that are not loaded |
 | `encoding`, `decoding` | JSON that keeps types |
-| `parts` | the parts of a container in a fixed order, and text that identifies a value |
+| `parts` | the parts of a snapshot in a fixed order, and text that identifies a value |
 | `fingerprints` | hashes that keep unequal states apart |
 
 A value returns from a file with its type, or is an error.  A file names a class, and never imports it.
@@ -16,5 +21,19 @@ A value returns from a file with its type, or is an error.  A file names a class
 from .decoding import Decoder, RestoreError, from_json
 from .encoding import Encoder, StoreError, to_json
 from .kinds import SCALARS, SUPPORTED, is_value
+from .snapshots import CopyError, restore, take_snapshot
 
-__all__ = ["SCALARS", "SUPPORTED", "Decoder", "Encoder", "RestoreError", "StoreError", "from_json", "is_value", "to_json"]
+__all__ = [
+    "SCALARS",
+    "SUPPORTED",
+    "CopyError",
+    "Decoder",
+    "Encoder",
+    "RestoreError",
+    "StoreError",
+    "from_json",
+    "is_value",
+    "restore",
+    "take_snapshot",
+    "to_json",
+]

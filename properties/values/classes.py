@@ -13,7 +13,8 @@ from enum import Enum
 from pathlib import PurePath
 from types import CodeType, FrameType, FunctionType, ModuleType
 
-from .kinds import is_frozen_record
+from .containers import find_content_type
+from .kinds import Snapshot, is_frozen_record, list_fields
 
 __all__ = ["STORED_NAME", "ClassIndex", "name_class"]
 
@@ -32,7 +33,7 @@ def name_class(kind: type) -> str:
 
 
 class ClassIndex:
-    """The loaded enums and frozen records.  Building the index takes about 10 ms.
+    """The loaded enums, records and containers.  Building the index takes about 10 ms.
 
     Args:
         near: The objects, such as a scenario, whose references decide between classes of the same name.
@@ -51,16 +52,17 @@ class ClassIndex:
                     pending.append(kind)
                     self._by_name.setdefault(kind.__qualname__, []).append(kind)
 
-    def find(self, name: str) -> type:
+    def find(self, name: str, *, may_be_mutable: bool) -> type:
         """Return the class with a name from `name_class`.
 
         Raises:
             LookupError: No loaded class has the name, or several fit equally well.
         """
         module, _, qualname = name.partition(":")
-        kinds = _match_module(module, list(filter(_holds_values, self._by_name.get(qualname, ()))))
+        kinds = _match_module(module, [kind for kind in self._by_name.get(qualname, ()) if _holds_values(kind, may_be_mutable)])
         if not kinds:
-            raise LookupError("no enum or frozen class of this name is loaded: import it in the scenario's module, or correct the name")
+            what = "record or container class" if may_be_mutable else "enum or frozen class"
+            raise LookupError(f"no {what} of this name is loaded: import it in the scenario's module, or correct the name")
         if len(kinds) > 1:
             kinds = _find_nearest(kinds, self._near) or kinds
         if len(kinds) > 1:
@@ -70,8 +72,12 @@ class ClassIndex:
         return kinds[0]
 
 
-def _holds_values(kind: type) -> bool:
-    return STORED_NAME not in vars(kind) and (issubclass(kind, Enum) or is_frozen_record(kind))
+def _holds_values(kind: type, may_be_mutable: bool) -> bool:
+    if STORED_NAME in vars(kind) or issubclass(kind, Snapshot):
+        return False
+    if may_be_mutable:
+        return list_fields(kind) is not None or find_content_type(kind) is not None
+    return issubclass(kind, Enum) or is_frozen_record(kind)
 
 
 def _get_file(kind: type) -> str | None:

@@ -1,9 +1,9 @@
-"""Restore values from JSON.  A file can name only enums and frozen records that are already loaded."""
+"""Restore values from JSON.  A file can name only enums, records and containers that are already loaded."""
 
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from enum import Enum, Flag
 from functools import cached_property
@@ -13,8 +13,11 @@ import msgspec
 
 from .atoms import PARSERS
 from .classes import ClassIndex
-from .encoding import compares_by_identity, describe_record
-from .kinds import DEEPEST, list_fields
+from .containers import FACTORY, find_content_type
+from .encoding import FACTORIES, describe_record
+from .kinds import DEEPEST, get_class, is_frozen_record, is_pydantic, list_fields
+from .records import build_record, compares_by_identity
+from .snapshots import FrozenBytes, FrozenDict, FrozenList, make_container, restore, take_snapshot
 from .stand_ins import make_member, make_record_class
 
 __all__ = ["Decoder", "RestoreError", "from_json"]
@@ -23,9 +26,16 @@ _MOST_CLASSES = 2000
 """A real file has a few classes.  Each stand-in is compiled and kept, so the limit bounds the time and memory that a file can demand."""
 _EQUALITY = "_kp_equality"
 """The only compared field of a stand-in whose class has its own `__eq__`.  The writer has given equal instances the same number."""
+_COLLECTIONS: dict[str, Callable[[list[object]], object]] = {
+    "$set": frozenset,
+    "$list": FrozenList,
+    "$mutableset": lambda items: take_snapshot(set(items)),
+}
 _CLASS_TAGS = {
     "$enum": {"$enum", "name", "value", "equals"},
     "$record": {"$record", "fields", "attributes", "own_equality", "equality", "uncompared", "hidden"},
+    "$object": {"$object", "fields", "attributes", "own_equality", "equality", "uncompared", "hidden"},
+    "$container": {"$container", "content", "attributes", FACTORY},
     "$namedtuple": {"$namedtuple", "fields", "attributes", "own_equality", "equality"},
 }
 
@@ -35,12 +45,12 @@ class RestoreError(ValueError):
 
 
 def from_json(data: object, near: Sequence[object] = ()) -> object:
-    """Restore the value for which `to_json` has returned `data`.  See `Decoder`, which is faster for many values.
+    """Return a new object like the one for which `to_json` has returned `data`.  See `Decoder`, which is faster for many values.
 
     Raises:
         RestoreError: The data is malformed, or its class is not loaded or has changed.
     """
-    return Decoder(near).decode(data)
+    return restore(Decoder(near).decode(data))
 
 
 class Decoder:
@@ -60,7 +70,7 @@ class Decoder:
         self._shapes: dict[tuple[object, ...], type] = {}
 
     def decode(self, data: object, depth: int = 0) -> object:
-        """Restore a value like `from_json`."""
+        """Return the snapshot of a stored value.  Raise like `from_json`."""
         if depth > DEEPEST:
             raise RestoreError(f"more than {DEEPEST} brackets are nested")
         if isinstance(data, list):
@@ -79,20 +89,47 @@ class Decoder:
         content = data.get(tag)
         if len(data) == 1 and tag in PARSERS and isinstance(content, str):
             return PARSERS[tag](content)
-        if len(data) == 1 and tag == "$set" and isinstance(content, list):
-            return frozenset(self.decode(item, depth) for item in content)
+        if len(data) == 1 and tag in _COLLECTIONS and isinstance(content, list):
+            return _COLLECTIONS[tag]([self.decode(item, depth) for item in content])
+        if len(data) == 1 and tag == "$bytearray" and isinstance(content, str):
+            return FrozenBytes(bytes.fromhex(content))
+        if len(data) == 1 and tag == "$dict" and isinstance(content, dict | list):
+            return self._decode_dict(content, depth)
         if tag not in _CLASS_TAGS or not isinstance(content, str) or not data.keys() <= _CLASS_TAGS[tag]:
-            raise RestoreError('a value cannot be an object, except a tagged one such as {"$bytes": "00ff"}: see docs/reference/values.md')
+            raise RestoreError('a value cannot be an object, except a tagged one such as {"$dict": {"a": 1}}: see docs/reference/values.md')
         if tag == "$enum":
             return self._decode_member(content, data, depth)
+        if tag == "$container":
+            return self._decode_container(content, data, depth)
         fields = self._decode_fields(data.get("fields"), depth)
-        kind = self._find_or_replace(tag, data) if self._stand_ins else self._find(content)
+        kind = self._find_or_replace(tag, data) if self._stand_ins else self._find(content, may_be_mutable=tag == "$object")
         if _EQUALITY in (list_fields(kind) or ()):
             fields[_EQUALITY] = self.decode(data["equality"], depth)
-        record = _build_record(kind, fields)
-        for name, item in self._decode_fields(data.get("attributes", {}), depth).items():
-            vars(record).setdefault(name, item)
-        return record
+        return _build_snapshot(kind, fields, self._decode_fields(data.get("attributes", {}), depth))
+
+    def _decode_dict(self, content: dict[str, object] | list[Any], depth: int) -> FrozenDict:
+        if isinstance(content, dict):
+            return FrozenDict(self._decode_fields(content, depth))
+        if not all(isinstance(pair, list) and len(pair) == 2 for pair in content):
+            raise TypeError("it needs a JSON object, or a list of [key, value] pairs")
+        return FrozenDict((self.decode(key, depth), self.decode(item, depth)) for key, item in content)
+
+    def _decode_container(self, name: str, data: dict[str, Any], depth: int) -> object:
+        content = self.decode(data.get("content"), depth)
+        attributes = self._decode_fields(data.get("attributes", {}), depth)
+        if FACTORY in data:
+            attributes[FACTORY] = FACTORIES[data[FACTORY]]
+        try:
+            kind = self._find(name, may_be_mutable=True)
+        except LookupError:
+            if not self._stand_ins:
+                raise
+            return content
+        if find_content_type(kind) is not get_class(content):
+            raise TypeError("its content does not fit its class")
+        snapshot = make_container(kind, content, attributes)
+        restore(snapshot)  # a wrong attribute must be an error of the file
+        return snapshot
 
     def _decode_fields(self, data: object, depth: int) -> dict[str, object]:
         if not isinstance(data, dict):
@@ -116,43 +153,44 @@ class Decoder:
     def _find_or_replace(self, tag: str, data: dict[str, Any]) -> type:
         """Return the loaded class if it still compares like the stored one, and otherwise a stand-in."""
         name, fields, is_tuple = data[tag], tuple(data["fields"]), tag == "$namedtuple"
-        shape = name, fields, is_tuple
+        shape = name, fields, tag
         if shape in self._shapes and ("equality" in data or _EQUALITY not in (list_fields(self._shapes[shape]) or ())):
             return self._shapes[shape]
         if len(self._shapes) >= _MOST_CLASSES:
             raise ValueError(f"the file has more than {_MOST_CLASSES:,} classes")
         with suppress(LookupError):
-            kind = self._find(name)
+            kind = self._find(name, may_be_mutable=tag == "$object")
             traits = describe_record(kind)
             compares_alike = all(traits.get(trait) == data.get(trait) for trait in ("own_equality", "uncompared"))
-            compares_alike = compares_alike and not compares_by_identity(kind)  # a Recorder's copy of such a struct compares by value
+            if compares_by_identity(kind) and is_frozen_record(kind):  # the file has its own rule for those
+                compares_alike = False
             if compares_alike and list_fields(kind) == fields and issubclass(kind, tuple) == is_tuple:
                 return self._shapes.setdefault(shape, kind)
         if data.get("own_equality") and "equality" in data and not is_tuple:
             hidden = (*data.get("hidden", ()), _EQUALITY)
-            return self._shapes.setdefault(shape, make_record_class(name, (*fields, _EQUALITY), fields, hidden, is_tuple=False))
+            return self._shapes.setdefault(shape, make_record_class(name, (*fields, _EQUALITY), fields, hidden, tag))
         if data.get("own_equality"):
             raise LookupError("its class defines __eq__, so import that class before reading the file, for example in a model's file")
-        kind = make_record_class(name, fields, tuple(data.get("uncompared", ())), tuple(data.get("hidden", ())), is_tuple=is_tuple)
+        kind = make_record_class(name, fields, tuple(data.get("uncompared", ())), tuple(data.get("hidden", ())), tag)
         return self._shapes.setdefault(shape, kind)
 
     @cached_property
     def _index(self) -> ClassIndex:
         return ClassIndex(self._near)
 
-    def _find(self, name: str) -> type:
+    def _find(self, name: str, *, may_be_mutable: bool = False) -> type:
         if name not in self._classes:
             if len(self._classes) >= _MOST_CLASSES:
                 raise ValueError(f"the file has more than {_MOST_CLASSES:,} classes")
-            self._classes[name] = self._search(name)
+            self._classes[name] = self._search(name, may_be_mutable)
         found = self._classes[name]
         if isinstance(found, str):
             raise LookupError(found)  # noqa: TRY004
         return found
 
-    def _search(self, name: str) -> type | str:
+    def _search(self, name: str, may_be_mutable: bool) -> type | str:
         try:
-            kind = self._index.find(name)
+            kind = self._index.find(name, may_be_mutable=may_be_mutable)
         except LookupError as error:
             return str(error)
         if kind in self._classes.values():  # unequal values would be merged
@@ -173,32 +211,36 @@ def _get_member(kind: type, name: str, value: object) -> Enum:
     raise LookupError(f"it has no member {name!r:.60}")
 
 
-def _build_record(kind: Any, fields: dict[str, object]) -> object:
-    """Return a record with exactly these fields.  A field that the class has gained takes its default."""
+def _build_snapshot(kind: Any, fields: dict[str, object], attributes: dict[str, object]) -> object:
+    """Return the snapshot of a record with exactly these fields.  A field that the class has gained takes its default."""
     names = list_fields(kind)
     if names is None:
-        raise TypeError("its class is an enum")
+        raise TypeError("its class has no fields")
     for name in fields:
         if name not in names:
             raise TypeError(f"its class has no field {name!r:.60}")
     if issubclass(kind, msgspec.Struct):
-        struct = kind(**fields)
+        struct = kind(**{name: restore(item) for name, item in fields.items()})
         for name, item in fields.items():  # `__post_init__` may have converted a field a second time
             msgspec.structs.force_setattr(struct, name, item)
-        return struct
-    items = [fields[name] if name in fields else _make_default(kind, name) for name in names]
-    if issubclass(kind, tuple):
-        return tuple.__new__(kind, items)
-    record = object.__new__(kind)
-    for name, item in zip(names, items, strict=True):
-        object.__setattr__(record, name, item)
-    return record
+        for name, item in attributes.items():
+            vars(struct).setdefault(name, item)
+        return take_snapshot(struct)
+    state = {name: fields[name] if name in fields else take_snapshot(_get_default(kind, name)) for name in names}
+    record = build_record(kind, attributes | state)
+    return record if is_frozen_record(kind) else take_snapshot(record)
 
 
-def _make_default(kind: Any, name: str) -> object:
+def _get_default(kind: Any, name: str) -> object:
     """Return the constant default of a field.  A factory such as `uuid4` would make each replay different."""
-    missing = dataclasses.MISSING
-    default = kind._field_defaults.get(name, missing) if issubclass(kind, tuple) else kind.__dataclass_fields__[name].default
-    if default is missing:
+    if issubclass(kind, tuple):
+        defaults = kind._field_defaults
+    elif dataclasses.is_dataclass(kind):
+        defaults = {field.name: field.default for field in dataclasses.fields(kind) if field.default is not dataclasses.MISSING}
+    elif is_pydantic(kind):
+        defaults = {key: field.default for key, field in kind.model_fields.items() if not (field.is_required() or field.default_factory)}
+    else:  # attrs marks a missing default with an enum member, and a factory with a class of its own
+        defaults = {field.name: field.default for field in kind.__attrs_attrs__ if type(field.default).__module__ != "attr._make"}
+    if name not in defaults:
         raise TypeError(f"the file lacks its field {name!r}: add it there, or give it a constant default")
-    return default
+    return defaults[name]

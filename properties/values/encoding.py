@@ -2,20 +2,27 @@
 
 from __future__ import annotations
 
-import dataclasses
 import math
 import re
+from collections import Counter, deque
 from contextlib import suppress
 from enum import Enum, Flag
 from typing import Any
 
-import msgspec
-
 from .atoms import ATOMS
 from .classes import name_class
-from .kinds import DEEPEST, SUPPORTED, View, is_frozen_record, list_fields
+from .containers import FACTORY
+from .kinds import DEEPEST, Snapshot, View, get_class, is_frozen_record, is_pydantic, list_fields
+from .records import compares_by_identity, has_own_equality, list_compared, list_hidden, read_attributes
+from .snapshots import CopyError, FrozenContainer, FrozenDict, FrozenList, FrozenRecord, FrozenSet, refuse, take_snapshot
 
-__all__ = ["Encoder", "StoreError", "compares_by_identity", "describe_record", "to_canonical_text", "to_json"]
+__all__ = ["FACTORIES", "MUTABLE_TAGS", "Encoder", "StoreError", "describe_record", "to_canonical_text", "to_json"]
+
+MUTABLE_TAGS = frozenset({"$list", "$dict", "$mutableset", "$bytearray", "$container", "$object"})
+"""The tags of mutable types.  A file with one is a history of version 4 or a schedule of format 8."""
+
+FACTORIES = {kind.__name__: kind for kind in (bool, bytearray, bytes, Counter, deque, dict, float, frozenset, int, list, set, str, tuple)}
+"""The factories of a `defaultdict` that a file can name."""
 
 _SURROGATE = re.compile("[\ud800-\udfff]")
 
@@ -50,7 +57,7 @@ class Encoder:
         self.classes: dict[str, type] = {}
         self.tags: set[str] = set()
         self._names: dict[type, str] = {}
-        self._records: dict[type, tuple[tuple[str, ...], dict[str, object]]] = {}
+        self._records: dict[type, tuple[str, tuple[str, ...], dict[str, object]]] = {}
 
     def encode(self, value: Any, depth: int = 0) -> Any:
         """Encode a value like `to_json`."""
@@ -73,39 +80,79 @@ class Encoder:
             return self._tag("$set", sorted((self.encode(item, depth + 1) for item in value), key=ascii))
         if isinstance(value, Enum):
             return self._encode_member(value, depth + 1)
-        if kind in self._records or is_frozen_record(kind):
+        if issubclass(kind, Snapshot):
+            return self.encode_snapshot(value, depth + 1)
+        if self._is_frozen_record(kind):
             return self.encode_record(value, depth + 1)
         if isinstance(value, View):
             return self.encode(value.to_plain(), depth)
-        return self.encode_other(value, depth)
+        try:
+            return self.encode(take_snapshot(value, self.convert_other), depth)
+        except CopyError as error:
+            raise StoreError(str(error)) from None
 
-    def encode_other(self, value: Any, depth: int) -> Any:  # noqa: ARG002
+    def _is_frozen_record(self, kind: type) -> bool:
+        return self._records[kind][0] != "$object" if kind in self._records else is_frozen_record(kind)
+
+    def convert_other(self, value: object) -> object:
         """Refuse an object that is not a value.  A subclass may convert it."""
-        raise StoreError(f"an object of type {type(value).__qualname__} is not a value: use {SUPPORTED}")
+        refuse(value)
+
+    def encode_snapshot(self, value: Any, depth: int) -> Any:
+        """Encode the snapshot of a mutable object."""
+        kind = type(value)
+        if kind is FrozenList:
+            return self._tag("$list", [self.encode(item, depth) for item in value])
+        if kind is FrozenSet:
+            return self._tag("$mutableset", sorted((self.encode(item, depth) for item in value), key=ascii))
+        if kind is FrozenDict:
+            return self._tag("$dict", self._encode_entries(value, depth))
+        if issubclass(kind, FrozenRecord):
+            return self.encode_record(value, depth)
+        if issubclass(kind, FrozenContainer):
+            return self._encode_container(value, depth)
+        return self._tag("$bytearray", value.hex())
+
+    def _encode_entries(self, value: FrozenDict, depth: int) -> object:
+        """Return a JSON object if JSON has the keys, and otherwise a list of pairs."""
+        pairs = [[self.encode(key, depth), self.encode(item, depth)] for key, item in value.items()]
+        return dict(pairs) if all(type(key) is str for key, _ in pairs) else pairs
+
+    def _encode_container(self, value: FrozenContainer, depth: int) -> dict[str, object]:
+        data = self._tag("$container", self._name(value._kp_kind))
+        data["content"] = self.encode(value._kp_get_content(), depth)
+        attributes = dict(value._kp_attributes)
+        if FACTORY in attributes and (factory := self.name_factory(attributes.pop(FACTORY))):
+            data[FACTORY] = factory
+        if attributes:
+            data["attributes"] = {name: self.encode(item, depth) for name, item in attributes.items()}
+        return data
+
+    def name_factory(self, factory: Any) -> str | None:
+        """Return the name of a `defaultdict`'s factory, or raise StoreError.  A subclass may return None to leave it out."""
+        if factory not in FACTORIES.values():
+            raise StoreError("a file cannot hold the factory of this defaultdict: use a type such as list or int, or a plain dict")
+        return str(factory.__name__)
 
     def encode_record(self, value: Any, depth: int) -> dict[str, Any]:
         """Encode the class and the fields of a record."""
-        kind = type(value)
+        kind = get_class(value)
         if kind not in self._records:
-            self._records[kind] = list_fields(kind) or (), self.describe(kind)
-        names, traits = self._records[kind]
-        data = self._tag("$namedtuple" if isinstance(value, tuple) else "$record", self._name(kind))
+            self._records[kind] = _choose_tag(kind), list_fields(kind) or (), self.describe(kind)
+        tag, names, traits = self._records[kind]
+        data = self._tag(tag, self._name(kind))
         data["fields"] = {name: self.encode(getattr(value, name), depth) for name in names}
         if attributes := self.select_attributes(value, names):
             data["attributes"] = {name: self.encode(item, depth) for name, item in attributes.items()}
         return data | traits
 
     def select_attributes(self, value: object, fields: tuple[str, ...]) -> dict[str, object]:
-        """Return the attributes that `__post_init__` has added.  Cached properties and the type arguments of a generic are left out."""
-        return {
-            name: item
-            for name, item in getattr(value, "__dict__", {}).items()
-            if name not in fields and name != "__orig_class__" and not hasattr(getattr(type(value), name, None), "__get__")
-        }
+        """Return the attributes beside a record's fields, such as those that `__post_init__` has added."""
+        return read_attributes(value, fields)
 
     def describe(self, kind: type) -> dict[str, object]:
         """Return the traits of a record's class, or raise StoreError if its instances cannot be restored."""
-        if compares_by_identity(kind):
+        if compares_by_identity(kind) and is_frozen_record(kind):
             raise StoreError(f"{kind.__qualname__} has eq=False, so no stored copy would equal the original: remove that option")
         return describe_record(kind)
 
@@ -145,7 +192,15 @@ class Encoder:
 
 
 class _CanonicalEncoder(Encoder):
-    """Leaves out all that only a reader needs."""
+    """Leaves out all that only a reader needs, such as the difference between a list and a tuple, and the order of a dict."""
+
+    def encode_snapshot(self, value: Any, depth: int) -> Any:
+        if isinstance(value, FrozenRecord):
+            return self.encode_record(value, depth)
+        if isinstance(value, dict):
+            return {"$dict": sorted((self.encode(pair, depth) for pair in value.items()), key=ascii)}
+        base = next(base for base in (tuple, frozenset, bytes, str) if isinstance(value, base))
+        return self.encode(base(value), depth - 1)
 
     def select_attributes(self, value: object, fields: tuple[str, ...]) -> dict[str, object]:  # noqa: ARG002
         return {}
@@ -157,18 +212,19 @@ class _CanonicalEncoder(Encoder):
         return kind.__name__
 
 
-def compares_by_identity(kind: Any) -> bool:
-    """Return True if a record of this class equals only itself."""
-    if kind.__eq__ is msgspec.Struct.__eq__:
-        return not kind.__struct_config__.eq
-    return kind.__eq__ is object.__eq__
+def _choose_tag(kind: type) -> str:
+    if issubclass(kind, tuple):
+        return "$namedtuple"
+    return "$record" if is_frozen_record(kind) else "$object"
 
 
 def describe_record(kind: Any) -> dict[str, object]:
     """Return the traits that a stand-in needs to compare and print like this class.  Those of an ordinary class are left out."""
-    code = getattr(kind.__eq__, "__code__", None)
-    traits: dict[str, object] = {"own_equality": code is not None and "__create_fn__" not in code.co_qualname}
-    if dataclasses.is_dataclass(kind):
-        traits["uncompared"] = [field.name for field in dataclasses.fields(kind) if not field.compare]
-        traits["hidden"] = [field.name for field in dataclasses.fields(kind) if not field.repr]
+    compares_more = is_pydantic(kind) and (bool(kind.__private_attributes__) or kind.model_config.get("extra") == "allow")
+    compared = list_compared(kind)
+    traits: dict[str, object] = {
+        "own_equality": has_own_equality(kind) or compares_more,
+        "uncompared": [name for name in list_fields(kind) or () if name not in compared],
+        "hidden": list_hidden(kind),
+    }
     return {name: trait for name, trait in traits.items() if trait}

@@ -17,8 +17,9 @@ from typing import Any
 import msgspec
 
 from .atoms import ATOMS
-from .encoding import Encoder
-from .kinds import SCALARS, is_value, list_fields
+from .kinds import SCALARS, is_pydantic, is_value, list_fields
+from .records import read_attributes
+from .snapshots import keep, take_snapshot
 
 __all__ = ["Fingerprints"]
 
@@ -88,10 +89,10 @@ class Fingerprints:
             return msgspec.structs.astuple
         if kind in ATOMS:
             return lambda value: (ATOMS[kind].format(value),)
-        names = tuple(field.name for field in kind.__attrs_attrs__) if hasattr(kind, "__attrs_attrs__") else list_fields(kind)
+        names = list_fields(kind)
         if names is None:
             raise TypeError(f"the type {kind.__qualname__} is unsupported")
-        if hasattr(kind, "__post_init__"):  # it may add attributes that its own `__eq__` compares
+        if hasattr(kind, "__post_init__") or is_pydantic(kind):  # it may add attributes that its own `__eq__` compares
             return partial(_read_with_attributes, names)
         if len(names) > 1:
             return attrgetter(*names)
@@ -99,5 +100,5 @@ class Fingerprints:
 
 
 def _read_with_attributes(names: tuple[str, ...], record: object) -> list[object]:
-    added = Encoder().select_attributes(record, names)
+    added = take_snapshot(read_attributes(record, names), keep)
     return [*(getattr(record, name) for name in names), *filter(is_value, sorted(added.items()))]

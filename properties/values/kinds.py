@@ -1,10 +1,11 @@
-"""Decide which objects are values.  A **record** is a named tuple, a dataclass or a msgspec struct."""
+"""Decide which objects are values.
+
+A **record** is a named tuple, a dataclass, or an attrs, msgspec or pydantic object.  attrs and pydantic are recognized without an import.
+"""
 
 from __future__ import annotations
 
-import copy
 import dataclasses
-from collections.abc import Mapping
 from enum import Enum
 from typing import Any
 
@@ -12,19 +13,40 @@ import msgspec
 
 from .atoms import ATOMS
 
-__all__ = ["DEEPEST", "SCALARS", "SUPPORTED", "View", "is_atomic", "is_frozen_record", "is_value", "list_fields", "replace_fields"]
+__all__ = [
+    "DEEPEST",
+    "SCALARS",
+    "SUPPORTED",
+    "Snapshot",
+    "View",
+    "get_class",
+    "is_atomic",
+    "is_frozen_record",
+    "is_pydantic",
+    "is_value",
+    "list_fields",
+]
 
 SCALARS = frozenset({str, int, float, bool, bytes, type(None)})
 
-SUPPORTED = "None, numbers, strings, bytes, UUIDs, dates, times, tuples, frozen sets, enums, frozen dataclasses or frozen msgspec structs"
+SUPPORTED = "numbers, strings, bytes, dates, UUIDs, enums, lists, tuples, sets, dicts, dataclasses, or attrs, msgspec or pydantic objects"
 """The list of types for error messages."""
 
 DEEPEST = 64
 """The limit on the nesting of a value in a file."""
 
 
+class Snapshot:
+    """The base of the read-only copies of mutable objects.  See `snapshots.py`."""
+
+    __slots__ = ()
+
+    _kp_kind: Any
+    """The class of the original."""
+
+
 class View:
-    """The base of a tuple or an integer with further methods.  It is a value, and is stored as the plain one."""
+    """The base of a tuple with further methods.  It is a value, and is stored as the plain one."""
 
     __slots__ = ()
 
@@ -34,15 +56,23 @@ class View:
 
 
 def is_value(value: Any) -> bool:
-    """Return True if the object and all its parts have supported immutable types."""
+    """Return True if the object and all its parts are snapshots or have supported immutable types."""
     kind = type(value)
     if is_atomic(kind):
         return True
     if kind is tuple or kind is frozenset:
         return all(map(is_value, value))
+    if issubclass(kind, Snapshot):
+        return True
     if isinstance(value, View):
         return is_value(value.to_plain())
     return is_frozen_record(kind) and all(is_value(getattr(value, name)) for name in list_fields(kind) or ())
+
+
+def get_class(value: object) -> type:
+    """Return the class of an object.  For a snapshot, return the class of its original."""
+    kind = type(value)
+    return kind._kp_kind if issubclass(kind, Snapshot) else kind
 
 
 def is_atomic(kind: type) -> bool:
@@ -50,8 +80,15 @@ def is_atomic(kind: type) -> bool:
     return kind in SCALARS or kind in ATOMS or issubclass(kind, Enum)
 
 
+def is_pydantic(kind: type) -> bool:
+    """Return True for a subclass of pydantic's `BaseModel`."""
+    return hasattr(kind, "__pydantic_fields_set__")
+
+
 def list_fields(kind: Any) -> tuple[str, ...] | None:
-    """Return the names of a record's fields, or None for any other class."""
+    """Return the names of the fields of a record or its snapshot, or None for any other class."""
+    if issubclass(kind, Snapshot):
+        kind = kind._kp_kind
     if issubclass(kind, Enum):
         return None
     if issubclass(kind, tuple):
@@ -60,22 +97,17 @@ def list_fields(kind: Any) -> tuple[str, ...] | None:
         return tuple(kind.__struct_fields__)
     if dataclasses.is_dataclass(kind):
         return tuple(field.name for field in dataclasses.fields(kind))
-    return None
+    if hasattr(kind, "__attrs_attrs__"):
+        return tuple(field.name for field in kind.__attrs_attrs__)
+    return tuple(kind.model_fields) if is_pydantic(kind) else None
 
 
 def is_frozen_record(kind: Any) -> bool:
-    """Return True if the class is a record whose fields cannot be assigned."""
-    if list_fields(kind) is None:
+    """Return True for a named tuple, a frozen dataclass or a frozen struct."""
+    if issubclass(kind, Snapshot) or list_fields(kind) is None:
         return False
     if issubclass(kind, msgspec.Struct):
         return bool(kind.__struct_config__.frozen)
-    return issubclass(kind, tuple) or bool(kind.__dataclass_params__.frozen)
-
-
-def replace_fields(record: Any, fields: Mapping[str, object]) -> Any:
-    """Return a copy of a dataclass or a struct with other values in some fields.  Its `__post_init__` does not run again."""
-    changed = copy.copy(record)
-    assign: Any = msgspec.structs.force_setattr if isinstance(record, msgspec.Struct) else object.__setattr__
-    for name, value in fields.items():
-        assign(changed, name, value)
-    return changed
+    if dataclasses.is_dataclass(kind):
+        return bool(kind.__dataclass_params__.frozen)  # type: ignore[union-attr]
+    return issubclass(kind, tuple)

@@ -16,18 +16,18 @@ _MOST_FIELDS = 1000
 
 
 @cache  # the values of two files must be comparable
-def make_record_class(name: str, fields: tuple[str, ...], uncompared: tuple[str, ...], hidden: tuple[str, ...], *, is_tuple: bool) -> type:
-    """Return a named tuple or a frozen dataclass with these fields.  Raise ValueError if their names are invalid."""
+def make_record_class(name: str, fields: tuple[str, ...], uncompared: tuple[str, ...], hidden: tuple[str, ...], tag: str) -> type:
+    """Return a named tuple or a dataclass with these fields, as the tag says.  Raise ValueError if their names are invalid."""
     if len(fields) > _MOST_FIELDS:
         raise ValueError(f"it has more than {_MOST_FIELDS:,} fields")
     if not all(field.isidentifier() and not field.startswith("__") for field in fields):
         raise ValueError("the names of its fields must be identifiers")
     kind: type
-    if is_tuple:
+    if tag == "$namedtuple":
         kind = namedtuple(_shorten(name), fields, rename=True)  # type: ignore[misc, no-redef]  # noqa: PYI024
     else:
         columns = [(field, object, dataclasses.field(compare=field not in uncompared, repr=field not in hidden)) for field in fields]
-        kind = dataclasses.make_dataclass(_shorten(name), columns, frozen=True, order=True)
+        kind = dataclasses.make_dataclass(_shorten(name), columns, frozen=tag == "$record", order=True, unsafe_hash=True)
     setattr(kind, STORED_NAME, name)
     return kind
 

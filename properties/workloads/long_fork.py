@@ -127,7 +127,7 @@ class LongFork(Workload):
         asked = operation.argument
         if isinstance(asked, tuple) and asked:
             for part in asked:
-                if part.__class__ is not tuple or len(part) != 3 or part[0] != "r":
+                if not isinstance(part, tuple) or len(part) != 3 or part[0] != "r":
                     break
             else:
                 return None
@@ -273,7 +273,7 @@ def _compare_groups(one: _ReadGroup, other: _ReadGroup, keys: AbstractSet[Value]
 
 
 def _is_read(told: Any) -> bool:
-    return told.__class__ is tuple and bool(told) and told[0].__class__ is tuple and bool(told[0]) and told[0][0] == "r"
+    return isinstance(told, tuple) and bool(told) and isinstance(told[0], tuple) and bool(told[0]) and told[0][0] == "r"
 
 
 def _describe_fork(one: Operation, other: Operation, first: Iterable[Value], second: Iterable[Value]) -> str:

@@ -19,13 +19,14 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 from weakref import proxy
 
 from ...properties.history import Value
+from ...properties.values import CopyError, restore
 from ..kernel.localhost import Localhost
 from ..kernel.segment import DATA, DATAGRAM, FIN, UNREACHABLE, Segment
 from ..kernel.stack import LOOPBACK
 from ..machine import Delivery, MachineWorld, UnknownHost
 from ..noise import LATENCY, LEAST_REORDERING, keyed_integer
 from ..recording.digest import Tag
-from ..recording.payload import REQUEST, SEGMENT, encode
+from ..recording.payload import REQUEST, SEGMENT, capture, describe_unfit, encode_immutable
 from ..recording.plaintext import Ciphertext
 from ..recording.trace import TRACED_BYTES, ServerSegment, TracedEnding, TracedSegment
 from . import broadcasts
@@ -221,13 +222,20 @@ class Network:
         target = world.machines.get(to)
         if target is None:
             raise UnknownHost(f"{machine.name} sends to {to!r}, but this world has only {', '.join(world.machines)}")
-        payload = encode(body, machine.name, to)
+        log = world.event_log
+        payload = None if type(body) is dict else encode_immutable(body)
+        is_snapshot = payload is None
+        if payload is None:
+            try:
+                body, payload = capture(body)
+            except CopyError as error:
+                log.fail(describe_unfit(f"{machine.name} sends {to} the message", body, error))
+                return
         self.sent += 1
         now = world.now
-        log = world.event_log
         log.index = index = log.index + 1
         world.note((Tag.SEND, now, machine.index, target.index, machine.sends, form, payload))
-        message = Delivery(machine.name, to, body, form, request, index, now)
+        message = Delivery(machine.name, to, body, form, request, index, now, is_snapshot)
         if form == REQUEST:
             machine.asked_at = now
         if log.trace is not None:
@@ -306,7 +314,7 @@ class Network:
         else:
             heappush(world.heap, (arrives, ARRIVAL, machine.index, machine.sends, self.arrive, (message, target)))
         if duplicate is not None:
-            copy = Delivery(machine.name, to, message.body, message.form, message.request, message.index, now)
+            copy = Delivery(machine.name, to, message.body, message.form, message.request, message.index, now, message.is_snapshot)
             # Adding 0.5 keeps the key unique, and puts the copy second if both arrive at once.
             world.schedule_delivery(arrives + duplicate, machine.index, machine.sends + 0.5, copy, target)
 
@@ -383,6 +391,8 @@ class Network:
         if self.twins is not None:
             self.twins.count_traffic(message)
             message = self.twins.disguise(message)
+        if message.is_snapshot:
+            message.body = restore(message.body)
         if handle.arrive(message):
             world.run(target)
 

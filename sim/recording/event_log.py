@@ -20,6 +20,7 @@ import msgspec
 
 from ...properties._support.interruption import Interrupted
 from ...properties.history import EVENTS, Event, Incident, Observe, Value
+from ...properties.values import CopyError
 from ...properties.verdict import Monitor, Property, Verdict, kinds_of, observations_of
 from ..base.doubts import Doubt, Severity
 from .aliases import Aliases
@@ -28,7 +29,7 @@ from .digest import Digest, Tag, encode_detail
 from .key_watch import KeyWatch
 from .monitoring import InterruptedMonitor, PropertyError, start_monitor, validate_feed_result, wrap_monitor_error
 from .outcomes import LogLine
-from .payload import encode_observed
+from .payload import capture_observed, describe_unfit
 from .plaintext import Plaintext
 from .trace import TraceEvent
 
@@ -72,8 +73,8 @@ class EventLog:
         self.trace: list[TraceEvent] | None = [] if trace else None
         self.probe_trace: list[TraceEvent] | None = None
         self.history: list[Event] = []
-        self.result_views: dict[int, Value] | None = None
-        """The results with dicts or lists by their calls' ids, if a `Cluster` needs them."""
+        self.refusals: dict[int, Exception] | None = None
+        """Copies of the exceptions that refused calls have raised, by the calls' ids, if a `Cluster` needs them."""
         self.logs: list[LogLine] = []
         self.written = b""
         """The data of the latest operation on a simulated disk, for observers."""
@@ -107,9 +108,10 @@ class EventLog:
         self.looks: Counter[int] = Counter()
         """For each monitor's position, how many samples of the check timeout found that monitor running."""
 
-    def keep_result_views(self) -> None:
-        """Fill `result_views` from now on."""
-        self.result_views = {}
+    def keep_refusals(self) -> None:
+        """Fill `refusals` from now on."""
+        if self.refusals is None:
+            self.refusals = {}
 
     @property
     def work(self) -> int:
@@ -254,14 +256,19 @@ class EventLog:
             self._escapes.add(place)
             self.emit("escape", machine.name, None, {"what": what, "where": where})
 
-    def observed(self, machine: _Host, values: Mapping[str, Value]) -> None:
-        """Record the values that a host passed to `host.observe`."""
-        code = encode_observed(values, machine.name)
+    def observed(self, machine: _Host, values: dict[str, Value]) -> Mapping[str, Value]:
+        """Record the values that a host passed to `host.observe`, and return their snapshots."""
+        try:
+            values, code = capture_observed(values)
+        except CopyError as error:
+            self.fail(describe_unfit(f"{machine.name} observes", values, error))
+            return {}
         index = self.next_index()
         self.note((Tag.OBSERVE, self.world.now, machine.index, code))
         if self.trace is not None:
             self.traced(index, "observe", machine.name, None, values)
         self.record(Observe(index, self.world.now, machine.name, machine.incarnation, values))
+        return values
 
     def ignore_contents(self, folder: str) -> None:
         """Keep the data that is written below `folder` out of the digest.  The operations themselves stay in it."""

@@ -1,8 +1,7 @@
-"""A fast path for `is_value`, which runs for every message.
+"""Recognize the immutable values, which hosts can share without a snapshot.  This runs for every message.
 
-Annotations are inspected once per type, so a frozen struct of numbers costs one dictionary lookup.  A small value is checked item by item.
-A large one is checked level by level, with loops that run in C.  Of a long tuple that extends a recent one, such as a growing log, only the
-new items are checked.
+A small value is checked item by item.  A large one is checked level by level, with loops that run in C.  Of a long tuple that extends a
+recent one, such as a growing log, only the new items are checked.
 """
 
 from __future__ import annotations
@@ -11,7 +10,7 @@ import gc
 import struct
 from collections.abc import Sequence
 from operator import attrgetter, lt
-from typing import Any, get_type_hints
+from typing import Any
 
 from ...properties.values.kinds import SCALARS, is_atomic, is_frozen_record, list_fields
 from ..base.platform import UnsupportedPlatformError
@@ -25,7 +24,7 @@ except UnsupportedPlatformError:  # `killpoint check` imports this package on an
         return struct.pack(f"{len(items)}P", *map(id, items))
 
 
-__all__ = ["is_ordinary"]
+__all__ = ["is_ordinary", "is_sortable"]
 
 _ORDERED = frozenset({str, int, bytes})
 
@@ -42,7 +41,7 @@ _MOST_REMEMBERED = 16
 """The number of long tuples that are kept alive.  A broadcast needs one, and each growing log another."""
 
 _open_fields: dict[type, tuple[str, ...] | None] = {}
-"""For each type, the fields whose values must be checked every time.  None marks a mutable type."""
+"""For each type, the fields whose values must be checked.  None marks a type that always needs a snapshot."""
 
 _remembered: dict[bytes, tuple[bytes, tuple[object, ...]]] = {}
 """Long tuples that have passed, each after the addresses of its items, by the address of its first item.
@@ -53,9 +52,9 @@ objects can have finalizers or weak references, and `object.__setattr__` can cha
 
 
 def is_ordinary(value: Any) -> bool:
-    """Return True if the object is a value, and sorting gives each of its sets one order."""
+    """Return True if the object is deeply immutable, and sorting gives each of its sets one order."""
     kind = type(value)
-    if kind is tuple or (kind is frozenset and _is_sortable(value)):
+    if kind is tuple or (kind is frozenset and is_sortable(value)):
         if len(value) >= _LARGE:
             return _check_large(tuple(value))
         for item in value:  # noqa: SIM110  # most items are scalars, which need no call
@@ -74,7 +73,7 @@ def is_ordinary(value: Any) -> bool:
     return True
 
 
-def _is_sortable(items: frozenset[Any]) -> bool:
+def is_sortable(items: frozenset[Any]) -> bool:
     """Return True if the items have a total order.  Sets compare by inclusion, so sorting them succeeds with an arbitrary result."""
     if _ORDERED.issuperset(map(type, items)):
         return True
@@ -125,7 +124,7 @@ def _check_level(values: Sequence[object], seen: set[type]) -> bool:
 
 def _check_alike(kind: type, values: Sequence[Any], seen: set[type]) -> bool:
     """Check values of one type like `_check_level`."""
-    if kind is frozenset and not all(map(_is_sortable, values)):
+    if kind is frozenset and not all(map(is_sortable, values)):
         return False
     if kind is tuple or kind is frozenset:
         if sum(map(len, values)) >= _LARGE * _BATCH:
@@ -146,19 +145,10 @@ def _get_open_fields(kind: type) -> tuple[str, ...] | None:
 
 
 def _fields_to_check(kind: type) -> tuple[str, ...] | None:
-    """Return the fields whose values must be checked for immutability, or None if the type is not a supported immutable one.
-
-    An enum has no such fields, and a named tuple has all its fields.  A frozen struct or dataclass has those not annotated as scalars.
-    """
+    """Return the fields of a frozen record, () for a type without parts, or None for any other type."""
     if is_atomic(kind):
         return ()
     if not is_frozen_record(kind):
         return None
-    names = list_fields(kind) or ()
-    if issubclass(kind, tuple):
-        return names
-    try:
-        hints = get_type_hints(kind)
-    except Exception:  # noqa: BLE001  # annotations may raise, and they are only an optimization
-        hints = {}
-    return tuple(name for name in names if hints.get(name) not in SCALARS)
+    may_add_attributes = hasattr(kind, "__post_init__") and kind.__dictoffset__ != 0
+    return None if may_add_attributes else list_fields(kind)

@@ -1,6 +1,6 @@
-"""Check that message bodies are immutable, and encode them canonically.
+"""Capture the values that leave a program: take their snapshots, and encode them canonically.
 
-Hosts share one interpreter.  A list that changed after it was sent would also change at the receiver, so bodies must be deeply immutable.
+Hosts share one interpreter.  A list that changed after it was sent would also change at the receiver, so only its snapshot travels.
 
 The bytes serve only the digest and the size of a message.  They are msgpack wherever it has one form for a value, because stored digests
 depend on that.
@@ -8,111 +8,169 @@ depend on that.
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Mapping
+from typing import Any
 
 import msgspec
 
-from ...properties.history import Value
-from ...properties.values import SCALARS, SUPPORTED, StoreError, is_value
+from ...properties.history import Value, render
+from ...properties.values import SCALARS, CopyError, StoreError, restore, take_snapshot
 from ...properties.values.encoding import to_canonical_text
-from .immutability import is_ordinary
+from ...properties.values.kinds import list_fields
+from ...properties.values.parts import flatten, list_parts
+from ...properties.values.snapshots import FrozenDict, FrozenRecord, convert_collection
+from ..base.frames import locate_program
+from ..base.user_errors import AuthorError, format_location
+from .immutability import is_ordinary, is_sortable
 
-__all__ = ["PLAIN", "REPLY", "REQUEST", "copy_values", "encode", "encode_observed", "encode_recorded"]
-
-_UNPACKABLE = (TypeError, ValueError, ArithmeticError, msgspec.MsgspecError)
-_encode = msgspec.msgpack.Encoder(order="deterministic").encode
+__all__ = [
+    "PLAIN",
+    "REPLY",
+    "REQUEST",
+    "UnfitValueError",
+    "capture",
+    "capture_observed",
+    "capture_result",
+    "copy_values",
+    "describe_unfit",
+    "encode_immutable",
+]
 
 PLAIN, REQUEST, REPLY, SEGMENT = 0, 1, 2, 3
 """The forms of a message."""
 
-
-def encode(body: Value, sender: str, to: str) -> bytes:
-    """Encode a message body as canonical bytes.
-
-    Raises:
-        TypeError: The body contains a mutable value or a value that cannot be encoded.
-    """
-    if type(body) in SCALARS or is_ordinary(body):
-        try:
-            return _encode(body)
-        except _UNPACKABLE:
-            pass
-    elif not is_value(body):
-        raise TypeError(
-            f"the message from {sender} to {to} holds something that could change after it was sent: {body!r}; send {SUPPORTED}"
-        )
-    try:
-        return _encode_as_text(body)
-    except StoreError as error:
-        raise TypeError(f"the message from {sender} to {to} has no canonical form: {error}: {body!r}") from error
+_UNPACKABLE = (TypeError, ValueError, ArithmeticError, msgspec.MsgspecError)
+_is_flat = SCALARS.issuperset
 
 
-def encode_observed(values: Mapping[str, Value], host: str) -> bytes:
-    """Encode the values of a `host.observe` call as canonical bytes.
-
-    Raises:
-        TypeError: A value is mutable or cannot be encoded.
-    """
-    for value in values.values():
-        if type(value) not in SCALARS and not is_ordinary(value):
-            break
-    else:
-        try:
-            return _encode(values)
-        except _UNPACKABLE:
-            pass
-    for name, value in values.items():
-        if not is_value(value):
-            raise TypeError(f"{host} observes {name}, which could change afterwards: {value!r}; use {SUPPORTED}")
-    try:
-        return _encode_as_text(tuple(sorted(values.items())))
-    except StoreError as error:
-        raise TypeError(f"{host} observes a value that has no canonical form: {error}: {values!r}") from error
+class UnfitValueError(AuthorError):
+    """A program of the test has passed on an object that is not a value.  That says nothing about the system, so it is no verdict."""
 
 
-def encode_recorded(value: Value, of: str, instead: str, name: str = "") -> bytes:
-    """Encode an operation's argument or result as canonical bytes.
+def _simplify(snapshot: Any) -> object:
+    """Return the form of a snapshot whose class msgpack lacks."""
+    if isinstance(snapshot, FrozenRecord):
+        return {name: getattr(snapshot, name) for name in list_fields(type(snapshot)) or ()}
+    raise TypeError(type(snapshot).__name__)
 
-    The other parameters build the error message.  `of` starts it, as in "operation %s returned".  `name` replaces the `%s`, and `instead`
-    is the advice.
 
-    Raises:
-        TypeError: The value is mutable or cannot be encoded.
-    """
+_encode = msgspec.msgpack.Encoder(order="deterministic", enc_hook=_simplify).encode
+
+
+def encode_immutable(value: Value) -> bytes | None:
+    """Return the canonical bytes of an ordinary immutable value, which needs no snapshot.  Return None if `capture` must be used."""
     if type(value) in SCALARS or is_ordinary(value):
         try:
             return _encode(value)
         except _UNPACKABLE:
             pass
-    elif not is_value(value):
-        said, type_name = of % name if name else of, type(value).__name__
-        article = "an" if type_name[0] in "aeiouAEIOU" else "a"
-        kind = "a tuple that holds something mutable" if isinstance(value, tuple) else f"{article} {type_name}"
-        raise TypeError(f"{said} {kind}, {value!r}, which could change after it was recorded: {instead}; a history holds {SUPPORTED}")
+    return None
+
+
+def capture(value: Any) -> tuple[Value, bytes]:
+    """Return the snapshot of a value and its canonical bytes.
+
+    Raises:
+        CopyError: The object is not a value, or has no canonical form.
+    """
+    if type(value) is dict and _is_flat(map(type, value.values())):
+        try:
+            code = _encode(value)  # it accepts only strings as keys
+        except _UNPACKABLE:
+            pass
+        else:
+            return FrozenDict(value), code
+    snapshot = take_snapshot(value)
+    return snapshot, _encode_snapshot(snapshot)
+
+
+def capture_result(result: object) -> tuple[Value, bytes]:
+    """Capture the result of an operation like `capture`.  It may also hold other mappings and tuples, such as HTTP headers."""
+    if (code := encode_immutable(result)) is not None:
+        return result, code
+    snapshot = take_snapshot(result, convert_collection)
+    return snapshot, _encode_snapshot(flatten(snapshot))
+
+
+def capture_observed(values: dict[str, Value]) -> tuple[dict[str, Value], bytes]:
+    """Capture the values of a `host.observe` call like `capture`."""
+    for value in values.values():
+        if type(value) not in SCALARS and not is_ordinary(value):
+            values = {name: take_snapshot(item) for name, item in values.items()}
+            is_packable = all(map(_has_sortable_sets, values.values()))
+            break
+    else:
+        is_packable = True
+    if is_packable:
+        try:
+            return values, _encode(values)
+        except _UNPACKABLE:
+            pass
+    return values, _encode_as_text(tuple(sorted(values.items())))
+
+
+def describe_unfit(action: str, value: object, error: CopyError, where: str = "") -> UnfitValueError:
+    """Return the error for an `action` such as "n1 sends".  By default, its place is the line of the program that is running."""
+    where = where or locate_program(sys._getframe())
+    return UnfitValueError(f"{action} {render(value):.200}{format_location(where)}, but {error}")
+
+
+def _encode_snapshot(snapshot: Value) -> bytes:
     try:
-        return _encode_as_text(value)
-    except StoreError as error:
-        raise TypeError(f"{of % name if name else of} {value!r}, which cannot be recorded: {error}") from error
+        if _has_sortable_sets(snapshot):
+            return _encode(snapshot)
+    except (*_UNPACKABLE, RecursionError):
+        pass
+    return _encode_as_text(snapshot)
+
+
+def _has_sortable_sets(snapshot: Any) -> bool:
+    """Return True if sorting gives each set in a snapshot one order."""
+    kind = type(snapshot)
+    parts: Any
+    if issubclass(kind, dict):
+        parts = snapshot.values()  # msgpack sorts strings, and refuses other keys
+    elif issubclass(kind, tuple):
+        parts = snapshot
+    elif issubclass(kind, frozenset):
+        if not is_sortable(snapshot):
+            return False
+        parts = snapshot
+    else:
+        parts = list_parts(snapshot) or ()
+    if _is_flat(map(type, parts)):
+        return True
+    for part in parts:  # noqa: SIM110  # most items are scalars, which need no call
+        if type(part) not in SCALARS and not _has_sortable_sets(part):
+            return False
+    return True
 
 
 def _encode_as_text(value: Value) -> bytes:
-    return _encode(msgspec.msgpack.Ext(0, to_canonical_text(value).encode()))
+    try:
+        return _encode(msgspec.msgpack.Ext(0, to_canonical_text(value).encode()))
+    except StoreError as error:
+        raise CopyError(str(error)) from None
 
 
 def copy_values(values: Mapping[str, Value]) -> dict[str, Value]:
-    """Copy `values` so that strings, bytes and plain tuples are new objects, as they are in a schedule read from a file.
+    """Restore `values`.  Even strings, bytes and plain tuples are new objects, as they are in a schedule read from a file.
 
     A drawn value is the same object in every call.  A program can observe that identity, for example through `pickle`, and would then
     behave differently in a replay.
     """
-    return {name: _copy(value) for name, value in values.items()}
+    return {name: _renew(value if type(value) in SCALARS else restore(value)) for name, value in values.items()}
 
 
-def _copy(value: Value) -> Value:
-    if type(value) is str:
+def _renew(value: Any) -> Value:
+    kind = type(value)
+    if kind is str:
         return value.encode("utf-8", "surrogatepass").decode("utf-8", "surrogatepass")
-    if type(value) is bytes:
+    if kind is bytes:
         return bytes(memoryview(value))
-    if type(value) is tuple:
-        return tuple(map(_copy, value))
+    if kind is tuple or kind is list:
+        return kind(map(_renew, value))
+    if kind is dict:
+        return {_renew(key): _renew(item) for key, item in value.items()}
     return value

@@ -12,6 +12,7 @@ from functools import lru_cache
 from typing import TYPE_CHECKING
 
 from ...properties.history import Value
+from ...properties.values.snapshots import take_template
 from ..base.hypothesis_constants import exclude_own_constants
 from . import ScenarioError
 
@@ -73,7 +74,7 @@ def _collect(strategy: SearchStrategy[Value], pool_seed: int) -> list[Value]:
     )
     @given(strategy)
     def collect(value: Value) -> None:
-        values.append(value)
+        values.append(take_template(value))
 
     with warnings.catch_warnings():
         warnings.simplefilter("ignore")

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from ...properties.history import Value, render
+from ...properties.values.snapshots import FrozenList
 from .arguments import any_key
 from .errors import ScenarioError
 
@@ -116,9 +117,9 @@ class EarlierResults:
 
 
 def _take_field(operation: str, result: Any, field: str | int) -> Value:
-    """Return a part of a recorded result, in which a dict has become pairs."""
+    """Return a part of a recorded result.  A name is a key of a dict or of a tuple of pairs, or else an attribute."""
     with suppress(AttributeError, LookupError, TypeError, ValueError):
-        if isinstance(field, int):
+        if isinstance(field, int) or isinstance(result, Mapping):
             return result[field]
-        return dict(result)[field] if type(result) is tuple else getattr(result, field)
+        return dict(result)[field] if type(result) in (tuple, FrozenList) else getattr(result, field)
     raise ScenarioError(f"earlier({operation!r}, field={field!r}): {operation} returned {render(result)}, which has no such field")

@@ -1,17 +1,13 @@
-"""Take apart and rebuild the immutable containers of arguments: tuples, named tuples, frozen sets, structs and dataclasses."""
+"""Visit and replace the leaves in the snapshots of arguments."""
 
 from __future__ import annotations
 
-import copy
-import dataclasses
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from operator import is_
-from typing import Any, NamedTuple
-
-import msgspec
+from typing import NamedTuple
 
 from ...properties.history import Value
-from ...properties.values.parts import list_parts
+from ...properties.values.parts import list_parts, replace_parts
 
 __all__ = ["Leaf", "list_leaves", "list_parts", "map_leaves", "replace_parts"]
 
@@ -24,21 +20,6 @@ class Leaf(NamedTuple):
     parent: Value
 
 
-def replace_parts(container: Any, parts: Sequence[Value]) -> Value:
-    """Return a container of the same type with other items or fields."""
-    kind = type(container)
-    if kind in (tuple, frozenset):
-        return kind(parts)
-    if issubclass(kind, tuple):
-        return container._make(parts)
-    if isinstance(container, msgspec.Struct):
-        return msgspec.structs.replace(container, **dict(zip(container.__struct_fields__, parts, strict=True)))
-    changed = copy.copy(container)  # `dataclasses.replace` refuses fields with `init=False`
-    for field, part in zip(dataclasses.fields(container), parts, strict=True):
-        object.__setattr__(changed, field.name, part)
-    return changed
-
-
 def list_leaves(value: Value, path: tuple[int, ...] = (), parent: Value = None) -> Iterator[Leaf]:
     """Yield the leaves from left to right.  A set has no positions, so all its items have the index 0."""
     parts = list_parts(value)
@@ -46,7 +27,7 @@ def list_leaves(value: Value, path: tuple[int, ...] = (), parent: Value = None) 
         yield Leaf(value, path, parent)
         return
     for index, part in enumerate(parts):
-        yield from list_leaves(part, (*path, 0 if type(value) is frozenset else index), value)
+        yield from list_leaves(part, (*path, 0 if isinstance(value, frozenset) else index), value)
 
 
 def map_leaves(value: Value, change: Callable[[Value], Value]) -> Value:

@@ -5,10 +5,12 @@ from __future__ import annotations
 import inspect
 from collections.abc import Callable, Mapping
 from enum import StrEnum
+from operator import is_
 from typing import Any, TypeVar
 
 import msgspec
 
+from ...properties.values.snapshots import take_template
 from ..base.frames import defined_at
 from ..base.outcomes import Failed, Unknown
 from ..base.user_errors import format_location
@@ -82,7 +84,7 @@ def operation(
 
     def mark(method: _Method) -> _Method:
         share = weight if weight is not None else 0.0 if final else 1.0
-        sources = dict(arguments)
+        sources = {name: _copy_source(source) for name, source in arguments.items()}
         declared = _pop_effect(method, sources), _pop_flag(method, sources, "may_block"), _pop_flag(method, sources, "must_end")
         raises = _pop_raises(method, sources)
         if not weight and not final:
@@ -94,6 +96,14 @@ def operation(
         return method
 
     return mark
+
+
+def _copy_source(source: object) -> object:
+    """Return a list or a tuple of values with snapshots in place of the mutable ones.  Return any other source as it is."""
+    if type(source) is not list and type(source) is not tuple:
+        return source
+    snapshots = list(map(take_template, source))
+    return source if all(map(is_, snapshots, source)) else type(source)(snapshots)
 
 
 def _pop_keyword(method: Callable[..., Any], keywords: dict[str, object], name: str, kind: type) -> object:

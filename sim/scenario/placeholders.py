@@ -15,6 +15,7 @@ from operator import itemgetter
 from typing import TypeAlias
 
 from ...properties.history import Value
+from ...properties.values.snapshots import take_template
 from . import KeyChoice, Unique, any_key
 from .argument_pools import argument_pool
 from .nested_values import Leaf, list_leaves, list_parts, map_leaves
@@ -33,13 +34,13 @@ _MAX_NUMBER = 2**62
 
 def fill(template: Value, numbers: Iterator[int], choose_key: ChooseKey = _FIRST) -> Value:
     """Return the template with the next number for each `unique`, and with `choose_key(any_key)` for each `any_key`."""
-    numbered = map_leaves(template, lambda leaf: leaf.make_value(next(numbers)) if isinstance(leaf, Unique) else leaf)
+    numbered = map_leaves(take_template(template), lambda leaf: leaf.make_value(next(numbers)) if isinstance(leaf, Unique) else leaf)
     return fill_keys(numbered, choose_key)
 
 
 def fill_keys(template: Value, choose_key: ChooseKey = _FIRST) -> Value:
     """Return the template with only its keys filled in."""
-    return map_leaves(template, lambda leaf: choose_key(leaf) if isinstance(leaf, KeyChoice) else leaf)
+    return map_leaves(take_template(template), lambda leaf: choose_key(leaf) if isinstance(leaf, KeyChoice) else leaf)
 
 
 def list_placeholders(template: Value) -> list[Placeholder]:

@@ -26,6 +26,7 @@ from .earlier_results import Earlier
 from .intent import check_jobs, check_start, to_unix_time
 from .keys import list_finals, list_values
 from .models import check_models
+from .nested_values import list_parts
 from .placeholders import find_layout
 from .settings import list_misplaced
 
@@ -156,7 +157,7 @@ def _check_references(spec: OperationSpec, operations: Sequence[str]) -> Iterato
 
 
 def _holds_reference(value: object) -> bool:
-    return isinstance(value, Earlier) or (isinstance(value, tuple) and any(map(_holds_reference, value)))
+    return isinstance(value, Earlier) or any(map(_holds_reference, value if isinstance(value, tuple) else list_parts(value) or ()))
 
 
 def _check_final(spec: OperationSpec) -> Iterator[str]:

@@ -8,15 +8,14 @@ from functools import partial
 from typing import NamedTuple
 
 from ...properties.history import FAIL, INFO, OK, Complete, Invoke, Outcome, Value, is_refusal
+from ...properties.values import CopyError
 from ..base.error_replies import ErrorReply
 from ..base.frames import defined_at
 from ..engines.engine import Waiter
 from ..http.client import HttpCalls
 from ..machine import Machine
 from ..recording.digest import Tag
-from ..recording.payload import copy_values, encode_recorded
-from ..recording.result_views import make_view
-from ..recording.results import freeze_result
+from ..recording.payload import capture, capture_result, copy_values, describe_unfit, encode_immutable
 from ..scenario import Client, OperationSpec, Scenario, ScenarioError
 from ..scenario.earlier_results import EarlierResults
 from ..schedule import Call
@@ -24,6 +23,7 @@ from ..threaded.kept_thread import KeptThread
 from ..world import World
 from .cancelling import Canceller
 from .operations import execute_in_thread, execute_operation, revise_outcome
+from .refusals import copy_refusal
 from .shared_clients import serve_together
 from .storms import StormWatch
 from .stuck import describe_call, is_answered
@@ -165,14 +165,15 @@ class Clients:
         argument: Value = None
         if arguments:
             argument = tuple([arguments[name] for name in spec.arguments]) if len(arguments) > 1 else next(iter(arguments.values()))
+        try:
+            code = encode_immutable(argument) or capture(argument)[1]
+        except CopyError as error:
+            unfit = describe_unfit(f"operation {spec.name} is called with", argument, error, defined_at(spec.function))
+            raise ScenarioError(f"{self._label}: {unfit}") from None
         self.started += 1
         log = world.event_log
         log.index = index = log.index + 1
         invoke = client.open = Invoke(index, world.now, client.process, self.started, spec.name, argument)
-        try:
-            code = encode_recorded(argument, "operation %s is called with", "draw a tuple (of a strategy: .map(tuple))", spec.name)
-        except TypeError as error:
-            raise ScenarioError(f"{self._label}: {error}") from None
         world.note((Tag.INVOKE, world.now, client.process, spec.name, code))
         if log.trace is not None:
             detail = {"process": client.process, "operation": invoke.operation, "function": spec.name, "argument": argument}
@@ -222,10 +223,11 @@ class Clients:
             host.http.begin(calls, client.machine.login)
             arguments = copy_values(given)
             is_abandoned = partial(self.canceller.has_abandoned, invoke.index)
+            on_refusal = partial(self._keep_refusal, invoke.operation) if spec.raises else None
             if spec.name in self._blocking:
-                ended = await execute_in_thread(self._scenario, spec, host, arguments, is_abandoned, kept)
+                ended = await execute_in_thread(self._scenario, spec, host, arguments, is_abandoned, kept, on_refusal)
             else:
-                ended = await execute_operation(self._scenario, spec, host, arguments, limit, is_abandoned)
+                ended = await execute_operation(self._scenario, spec, host, arguments, limit, is_abandoned, on_refusal)
             if client.machine.handle is not handle:  # the client was killed
                 return
             if ended[2] == "timed out" and handle is not None and (sender := handle.find_unread_sender(invoke.time)):
@@ -236,6 +238,11 @@ class Clients:
                 self._world.event_log.add_doubt(doubt)
             if not self._finish_call(client, spec, given, invoke, *revise_outcome(ended, calls)):
                 await engine.create_waiter().wait()
+
+    def _keep_refusal(self, operation: int, error: Exception) -> None:
+        refusals = self._world.event_log.refusals
+        if refusals is not None:
+            refusals[operation] = copy_refusal(error)
 
     async def _serve_all(self, host: Client) -> None:
         """Serve all clients on the first client's host."""
@@ -264,17 +271,13 @@ class Clients:
     ) -> bool:
         """Record the outcome of an operation.  Return False if its result cannot be recorded, which ends the run."""
         try:
-            frozen, code = freeze_result(result, spec.name, (*self._scenario.properties, *self._scenario.liveness))
-        except TypeError as unfit:
-            # The operation has returned, so a traceback would not show it.  Report a crash at its definition.
-            self._world.crash(client.machine, "TypeError", str(unfit), defined_at(spec.function), ())
+            snapshot, code = capture_result(result)
+        except CopyError as unfit:
+            self._world.event_log.fail(describe_unfit(f"operation {spec.name} returns", result, unfit, defined_at(spec.function)))
             return False
-        views = self._world.event_log.result_views
-        if views is not None and frozen is not result:
-            views[invoke.operation] = make_view(result, frozen)
         if ended is OK:
-            self.results.add(spec.name, arguments, frozen)
-        self._complete(client, invoke, ended, frozen, error, code)
+            self.results.add(spec.name, arguments, snapshot)
+        self._complete(client, invoke, ended, snapshot, error, code)
         return True
 
     def _complete(self, client: _ClientState, invoke: Invoke, ended: Outcome, result: Value, error: str | None, code: bytes) -> None:
@@ -320,4 +323,4 @@ class Clients:
                 continue
             client.waiter = None
             if client.open is not None:
-                self._complete(client, client.open, Outcome.INFO, None, "the client died", encode_recorded(None, "", ""))
+                self._complete(client, client.open, Outcome.INFO, None, "the client died", capture(None)[1])

@@ -56,7 +56,7 @@ def count_key_use(
 def _count_listed(operations: Mapping[str, OperationSpec], history: History, listings: Collection[str]) -> KeyUse | None:
     """Count a final listing as a read of every key.  Return None if the operations are no listings, because they return no items."""
     results = [call.result for call in history.operations if call.function in listings and call.ok]
-    if results and not any(isinstance(result, tuple | frozenset) for result in results):
+    if results and not any(isinstance(result, tuple | frozenset | dict) for result in results):
         return None
     if not results and list_read_back(operations):
         return None

@@ -24,6 +24,9 @@ __all__ = ["Ended", "call_operation", "execute_in_thread", "execute_operation", 
 Ended = tuple[Outcome, Value, str | None]
 """The outcome of an operation, its result, and the reason if it is not `ok`.  The result of a refusal is its exception's name."""
 
+OnRefusal = Callable[[Exception], None] | None
+"""A function that gets the exception of a refusal."""
+
 _ABANDONED: Ended = (INFO, None, "a handler was cancelled")
 
 _UNCERTAIN = (Unknown, TimeoutError, trio.TooSlowError)
@@ -47,6 +50,7 @@ async def execute_operation(
     arguments: Mapping[str, Value],
     within: TimeLimiter = _fail_after,
     is_abandoned: Callable[[], bool] = bool,
+    on_refusal: OnRefusal = None,
 ) -> Ended:
     """Run an `async def` operation on a client.  `within` cancels it at its timeout, and raises a timeout error.
 
@@ -61,7 +65,7 @@ async def execute_operation(
     except Exception as error:
         if is_abandoned():
             return _ABANDONED
-        if (ended := _end_with(error, spec)) is not None:
+        if (ended := _end_with(error, spec, on_refusal)) is not None:
             return ended
         raise
     return _ABANDONED if is_abandoned() else (OK, result, None)
@@ -74,6 +78,7 @@ async def execute_in_thread(
     arguments: Mapping[str, Value],
     is_abandoned: Callable[[], bool] = bool,
     kept: KeptThread | None = None,
+    on_refusal: OnRefusal = None,
 ) -> Ended:
     """Run a plain operation in the `kept` thread, or in a new one.  After the timeout, it runs on and its result is dropped."""
     engine = calling_thread().engine
@@ -81,7 +86,7 @@ async def execute_in_thread(
 
     def call() -> None:
         try:
-            waiter.give(call_operation(scenario, spec, client, arguments))
+            waiter.give(call_operation(scenario, spec, client, arguments, on_refusal))
         except Exception:
             if not is_abandoned():
                 raise
@@ -97,12 +102,14 @@ async def execute_in_thread(
     return _ABANDONED if is_abandoned() else ended
 
 
-def call_operation(scenario: Scenario, spec: OperationSpec, client: Any, arguments: Mapping[str, Value]) -> Ended:
+def call_operation(
+    scenario: Scenario, spec: OperationSpec, client: Any, arguments: Mapping[str, Value], on_refusal: OnRefusal = None
+) -> Ended:
     """Run a plain operation in this thread, without a timeout.  An unexpected exception propagates."""
     try:
         return OK, spec.function(scenario, client, **arguments), None
     except Exception as error:
-        if (ended := _end_with(error, spec)) is not None:
+        if (ended := _end_with(error, spec, on_refusal)) is not None:
             return ended
         raise
 
@@ -117,9 +124,11 @@ def revise_outcome(ended: Ended, calls: HttpCalls) -> Ended:
     return ended
 
 
-def _end_with(error: Exception, spec: OperationSpec) -> Ended | None:
+def _end_with(error: Exception, spec: OperationSpec, on_refusal: OnRefusal) -> Ended | None:
     """Return the outcome that an exception of the operation means, or None if it is a bug."""
     if isinstance(error, spec.raises) and not isinstance(error, _UNCERTAIN):
+        if on_refusal is not None:
+            on_refusal(error)
         name = type(error).__name__
         return FAIL, name, f"{name}: {error}".removesuffix(": ")
     if _is_outcome(error, spec):

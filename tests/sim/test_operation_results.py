@@ -2,6 +2,7 @@
 
 from dataclasses import make_dataclass
 from enum import Enum
+from types import MappingProxyType
 from typing import NamedTuple
 
 import pytest
@@ -10,8 +11,8 @@ from killpoint import Call, Scenario, Schedule, operation
 from killpoint import properties as p
 from killpoint.properties.readers import read_history
 from killpoint.properties.writers import write_as
-from killpoint.sim.recording import check_events
-from killpoint.sim.recording.results import freeze_result
+from killpoint.sim.recording import PropertyError, check_events
+from killpoint.sim.recording.payload import UnfitValueError, capture_result
 from killpoint.sim.session import run
 
 
@@ -98,7 +99,7 @@ def test_a_documented_result_is_judged_alike_in_a_run_and_in_its_saved_history(s
 
 def test_a_result_is_copied_and_a_named_tuple_keeps_its_fields():
     items = [1]
-    frozen, _ = freeze_result(Row("k", items), "read", ())
+    frozen, _ = capture_result(Row("k", items))
     items.append(2)
     assert frozen.value == (1,)
 
@@ -111,9 +112,23 @@ def test_a_numeric_key_that_json_has_turned_into_a_string_is_not_a_violation():
 def test_a_result_that_contains_itself_is_refused():
     items = []
     items.append(items)
-    assert "contains itself" in str(run_calls([("read", None, items)]).failure)
+    with pytest.raises(UnfitValueError, match="contains itself"):
+        run_calls([("read", None, items)])
 
 
-@pytest.mark.parametrize("checker", [p.NoDuplicates("read"), p.Durable("read", "read"), p.Compose(p.NoDuplicates("read"))])
+@pytest.mark.parametrize("checker", [p.NoDuplicates("read"), p.Compose(p.NoDuplicates("read"))])
 def test_a_dict_is_not_taken_for_its_pairs_by_a_property_that_needs_items(checker):
-    assert "needs items: return a list" in str(run_calls([("read", None, {"orders": [1, 1]})], [checker]).failure)
+    with pytest.raises(PropertyError, match="needs the items of this result, but it is not a list"):
+        run_calls([("read", None, {"orders": [1, 1]})], [checker])
+
+
+@pytest.mark.parametrize(
+    ("result", "stored"),
+    [
+        ({"b": [1], "a": {3, 2}}, (("a", frozenset({2, 3})), ("b", (1,)))),
+        ([{10: 2**70, 9: None}], (((10, 2**70), (9, None)),)),
+        (MappingProxyType({"k": Row("k", [])}), (("k", Row("k", ())),)),
+    ],
+)
+def test_the_digest_of_a_result_is_that_of_the_tuples_in_stored_runs(result, stored):
+    assert capture_result(result)[1] == capture_result(stored)[1]

@@ -1,4 +1,4 @@
-"""Only immutable values with a canonical encoding can be sent."""
+"""A message has canonical bytes, and only an immutable one is shared."""
 
 import dataclasses
 import enum
@@ -6,6 +6,7 @@ import inspect
 import subprocess
 import sys
 import weakref
+from contextlib import suppress
 from typing import ClassVar, NamedTuple
 
 import msgspec
@@ -16,7 +17,7 @@ from hypothesis import strategies as st
 from sim_worlds import STEADY, idle, open_world
 
 from killpoint.sim.recording.immutability import is_ordinary
-from killpoint.sim.recording.payload import encode, encode_recorded
+from killpoint.sim.recording.payload import UnfitValueError, capture, capture_result, encode_immutable
 from killpoint.sim.scenario import Scenario, ScenarioError, operation
 from killpoint.sim.schedule import Call, Schedule
 from killpoint.sim.session import run
@@ -79,41 +80,30 @@ GOOD = [
     FrozenStruct((1, 2)),
     OddlyAnnotated(1),
 ]
-BAD = [
-    [],
-    {},
-    {1},
-    bytearray(b"x"),
-    (1, [2]),
-    (Frozen(1, [1]),),
-    Frozen(1, {"a": 1}),
-    Mutable(1),
-    Frozen(1, Mutable(1)),
-    Point(1, []),
-    MutableStruct(1),
-    FrozenStruct((MutableStruct(1),)),
-    OddlyAnnotated([1]),
-    object(),
-    lambda: None,
-    iter(()),
-]
+MUTABLE = [[], {}, {1}, bytearray(b"x"), (1, [2]), (Frozen(1, [1]),), Frozen([1]), Mutable(1), Point(1, []), MutableStruct(1)]
+UNFIT = [object(), lambda: None, iter(()), {"a": [memoryview(b"")]}, Frozen(1, Mutable(print))]
 FORMLESS = [2**64, -(2**63) - 1, "\ud800", 1j, Frozen(2**70), frozenset({2**64})]
 
 
+def encode(body):
+    return encode_immutable(body) or capture(body)[1]
+
+
 @pytest.mark.parametrize("body", GOOD, ids=repr)
-def test_immutable_values_can_be_sent(body):
-    assert encode(body, "n1", "n2") == encode(body, "n1", "n2")
+def test_an_immutable_value_is_its_own_snapshot(body):
+    snapshot, code = capture(body)
+    assert snapshot is body
+    assert code == encode_immutable(body)
 
 
-@pytest.mark.parametrize("body", BAD, ids=lambda body: type(body).__name__)
-def test_mutable_values_are_rejected_with_a_message(body):
-    with pytest.raises(TypeError, match=r"^the message from n1 to n2 holds something that could change after it was sent: .*; send "):
-        encode(body, "n1", "n2")
+@pytest.mark.parametrize("body", MUTABLE, ids=repr)
+def test_a_mutable_value_is_never_shared(body):
+    assert encode_immutable(body) is None
 
 
 @pytest.mark.parametrize("body", FORMLESS, ids=repr)
 def test_values_that_msgpack_lacks_have_distinct_encodings(body):
-    assert [encode(other, "n1", "n2") for other in FORMLESS].count(encode(body, "n1", "n2")) == 1
+    assert [encode(other) for other in FORMLESS].count(encode(body)) == 1
 
 
 WRAPPERS = [lambda item: item, lambda item: (1, ("put", item)), lambda item: Frozen(1, (item,)), lambda item: Point(1, item)]
@@ -123,18 +113,17 @@ WRAPPERS = [lambda item: item, lambda item: (1, ("put", item)), lambda item: Fro
 @pytest.mark.parametrize("size", [30, 600])
 def test_one_mutable_item_is_found_anywhere_in_a_large_message_that_was_sent_before(wrap, size):
     log = tuple(map(wrap, range(size)))
-    encode(log, "n1", "n2")
-    encode((*log, *map(wrap, GOOD)), "n1", "n2")
-    for bad in (*BAD, memoryview(b"x")):
+    encode(log)
+    encode((*log, *map(wrap, GOOD)))
+    for bad in (*MUTABLE, *UNFIT):
         for place in (0, size // 2, size - 1, size):
             assert not is_ordinary((*log[:place], wrap(bad), *log[place + 1 :]))
 
 
 def test_a_mutable_item_does_not_pass_for_an_equal_one_that_was_sent_before():
     log = (b"x",) * 200
-    encode(log, "n1", "n2")
-    with pytest.raises(TypeError, match="could change"):
-        encode((*log[:-1], bytearray(b"x")), "n1", "n2")
+    encode(log)
+    assert encode_immutable((*log[:-1], bytearray(b"x"))) is None
 
 
 def test_a_frozen_object_in_a_resent_message_is_checked_again():
@@ -160,17 +149,18 @@ def test_a_large_message_that_contains_itself_does_not_exhaust_memory():
         is_ordinary(parent)
 
 
-def test_sending_an_invalid_body_raises_in_the_sender():
+@pytest.mark.parametrize("body", UNFIT, ids=range(len(UNFIT)))
+@pytest.mark.parametrize("act", [lambda host, body: host.send("n2", body), lambda host, body: host.observe(state=body)])
+def test_an_object_that_is_not_a_value_is_an_error_of_the_test_even_if_the_host_catches_everything(act, body):
     async def program(host):
-        host.send("n2", ["mutable"])
+        with suppress(Exception):
+            act(host, body)
 
-    with open_world(program, idle) as world:
+    words = (
+        r"n1 (sends n2 the message|observes) .* \(.*test_sim_payload.py:\d+ in <lambda>\), but an object of type \w+ is not a value: use"
+    )
+    with pytest.raises(UnfitValueError, match=words), open_world(program, idle) as world:
         world.advance(1)
-        crash = next(event for event in world.event_log.history if getattr(event, "kind", "") == "crash")
-        assert crash.detail["error"] == "TypeError"
-        assert "from n1 to n2 holds something that could change" in crash.detail["message"]
-        assert "test_sim_payload.py" in crash.detail["where"]
-        assert world.network.sent == 0
 
 
 class Answers(Scenario):
@@ -188,40 +178,24 @@ class Answers(Scenario):
         """Takes anything."""
 
 
-def crash_after(answer):
-    """Run an operation that returns this value.  Return the verdict and the events after the crash."""
-    schedule = Schedule("Answers", seed=1, actions=(Call(0.1, "c1", "look"), Call(0.2, "c2", "look")), settings={"answer": answer})
-    record = run(schedule, Answers, trace=True)
-    kinds = [event.kind for event in record.trace]
-    return record.failure, kinds[kinds.index("crash") :]
-
-
-@pytest.mark.parametrize(
-    ("answer", "words"),
-    [
-        (bytearray(), "operation look returned a bytearray, bytearray(b''), which could change after it was recorded: return its data"),
-        ((bytearray(),), "operation look returned a tuple that holds something mutable, (bytearray(b''),), which could change"),
-    ],
-)
-def test_an_unrecordable_result_is_reported_with_its_line(answer, words):
-    failure, after = crash_after(answer)
-    assert failure.name == "NoCrash"
-    said, where = failure.evidence.lines
-    assert f"TypeError: {words}" in said
+def test_a_result_that_is_not_a_value_is_reported_with_its_line():
+    schedule = Schedule("Answers", seed=1, actions=(Call(0.1, "c1", "look"),), settings={"answer": [object()]})
     _, line = inspect.getsourcelines(Answers.look)
-    assert where.endswith(f"test_sim_payload.py:{line} in Answers.look")
-    assert after == ["crash"], "the run ends there"
+    with pytest.raises(
+        UnfitValueError, match=rf"operation look returns \[<object>\] \(.*test_sim_payload.py:{line} in Answers.look\), but"
+    ):
+        run(schedule, Answers)
 
 
-def test_an_argument_that_cannot_be_recorded_is_the_scenarios_mistake():
-    schedule = Schedule("Answers", seed=1, actions=(Call(0.1, "c1", "take", {"value": [1]}),))
-    with pytest.raises(ScenarioError, match=r"Answers: operation take is called with a list, \[1\], which .*: draw a tuple \("):
+def test_an_argument_that_is_not_a_value_is_the_scenarios_mistake():
+    schedule = Schedule("Answers", seed=1, actions=(Call(0.1, "c1", "take", {"value": [object()]}),))
+    with pytest.raises(ScenarioError, match=r"Answers: operation take is called with \[<object>\] .* is not a value: use"):
         run(schedule, Answers)
 
 
 def test_results_are_encoded_as_messages_are():
     for value in GOOD:
-        assert encode_recorded(value, "it is", "") == encode(value, "n1", "n2")
+        assert capture_result(value)[1] == encode(value)
 
 
 def test_the_received_body_equals_the_sent_body():
@@ -259,15 +233,16 @@ def bits(value):
 @settings(STEADY)
 @given(VALUES, VALUES)
 def test_different_values_have_different_forms(one, other):
-    assert (encode(one, "a", "b") == encode(other, "a", "b")) == (bits(one) == bits(other))
+    assert (encode(one) == encode(other)) == (bits(one) == bits(other))
 
 
 @pytest.mark.medium
 def test_the_form_of_a_set_does_not_depend_on_the_hash_seed():
     code = (
-        "from killpoint.sim.recording.payload import encode; from killpoint.sim.recording.digest import encode_detail;"
+        "from killpoint.sim.recording.payload import capture; from killpoint.sim.recording.digest import encode_detail;"
         "words = frozenset(map(str, range(50)));"
-        "print((encode((words, 1), 'a', 'b') + encode_detail({'words': words, 'set': {*words}})).hex())"
+        "mixed = {'sets': {frozenset(word) for word in words}, 'keys': dict.fromkeys(words)};"
+        "print((capture((words, 1))[1] + capture(mixed)[1] + encode_detail({'words': words, 'set': {*words}})).hex())"
     )
     forms = {
         subprocess.run([sys.executable, "-c", code], env={"PYTHONHASHSEED": seed}, capture_output=True, text=True, check=True).stdout

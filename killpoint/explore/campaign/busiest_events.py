@@ -11,6 +11,7 @@ from ...report.formatting import clean
 from ...report.payloads import read_payload
 from ...sim.interpose import current as running
 from ...sim.machine import Delivery
+from ...sim.net.message_kinds import find_tag
 from ...sim.world import World
 
 __all__ = ["describe_busiest_events"]
@@ -59,6 +60,8 @@ def _name_body(body: object) -> str:
         body = data
     if isinstance(body, bytes) and body:
         return read_payload(body[:_BYTES]).name
+    if isinstance(body, dict):
+        return find_tag(body) or ""
     if isinstance(body, tuple) and body:
         return _name_body(body[0])
     return body if isinstance(body, str) else ""

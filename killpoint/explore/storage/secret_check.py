@@ -109,7 +109,7 @@ def _read_text(part: Part) -> tuple[str, str]:
     value = part.value
     if isinstance(value, str):
         return str.__str__(value), part.name
-    if isinstance(value, bytes):
+    if isinstance(value, bytes | bytearray):
         return value.decode(errors="surrogateescape"), part.name
     if isinstance(value, UUID | PurePath):
         return str(value), part.name
@@ -153,7 +153,7 @@ def _map_strings(value: Any, change: Callable[[str], str]) -> Any:
                 changed += "*"
             entries[changed] = _map_strings(item, change)
         return entries
-    if isinstance(value, msgspec.Struct):
+    if issubclass(type(value), msgspec.Struct):
         value = copy(value)
         for name in value.__struct_fields__:
             if name != "schedule":

@@ -17,6 +17,7 @@ from msgspec.structs import replace
 
 from ...history import FAIL, Complete, Operation, Value, render
 from ...specification import SpecificationError, UnknownFunctionError
+from ...values.snapshots import FrozenList
 
 __all__ = ["ANY_REFUSAL", "Declaration", "Methods", "list_refusal_names", "list_subclasses", "locate", "name_error", "read_error"]
 
@@ -133,7 +134,7 @@ class Methods:
             return named
         elif (argument is None and not required) or not (names or takes_any):  # a reader takes the result of `add` for its argument
             return {}
-        elif len(names) == 1 or (names and len(required) < 2 and type(argument) is not tuple):
+        elif len(names) == 1 or (names and len(required) < 2 and type(argument) not in (tuple, FrozenList)):
             return {names[0]: argument}
         if not isinstance(argument, tuple) or not len(required) <= len(argument) <= len(names):
             method = getattr(self._instance, function)
@@ -170,7 +171,9 @@ class Methods:
 
 
 def _read_mapping(argument: Value) -> dict[str, Value] | None:
-    """Return the mapping that a history has stored as pairs, or None."""
+    """Return the mapping that a history has stored as a dict or as pairs, or None."""
+    if isinstance(argument, dict):
+        return dict(argument) if all(isinstance(key, str) for key in argument) else None
     if isinstance(argument, tuple) and all(isinstance(pair, tuple) and len(pair) == 2 and isinstance(pair[0], str) for pair in argument):
         return dict(argument)
     return None

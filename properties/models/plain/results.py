@@ -1,24 +1,28 @@
 """Match the result of a model's method with a recorded result, and bind the placeholders in it.
 
-A history holds immutable values: a list is a tuple, and a dict is a tuple of pairs.  A file or a `Recorder` may also have turned a set
-or a record into a tuple, an enum member into its value, and a UUID or a date into text.  If either side is a set or a dict, order does
-not count.
+Two objects of one class are compared with its `==`.  A file may have turned a dict into a tuple of pairs, a set or a record into a tuple,
+an enum member into its value, and a UUID or a date into text, so those forms match too.  If either side is a set or a dict, order does not
+count.
 """
 
 from __future__ import annotations
 
-from collections import deque
+from collections import OrderedDict, UserList, deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence, ValuesView
 from collections.abc import Set as AbstractSet
 from enum import Enum
 from typing import Any
 
 from ...history import Value
-from ...values.kinds import SCALARS, is_atomic, list_fields
-from ...values.parts import list_parts
+from ...values.kinds import SCALARS, get_class, is_atomic, is_pydantic, list_fields
+from ...values.parts import flatten, list_parts
+from ...values.records import build_record, has_own_equality, list_compared
+from ...values.snapshots import FrozenDict, FrozenList, restore, take_template
 from .choices import Bindings, Placeholder
 
 __all__ = ["list_leaves", "match_result", "measure_distance"]
+
+_PLAIN_CONTAINERS = frozenset({list, tuple, dict, set, frozenset})
 
 
 def list_leaves(value: Value) -> list[Value]:
@@ -42,9 +46,14 @@ def match_result(expected: Any, recorded: Value, bound: Bindings, *, is_loose: b
             yield bound
     elif kind.__module__ == "numpy" and hasattr(expected, "tolist"):  # as `Recorder` converts it
         yield from match_result(expected.tolist(), recorded, bound, is_loose=is_loose)
+    elif not is_atomic(kind) and _has_own_rule(expected, recorded):
+        if expected == restore(recorded):
+            yield bound
     elif isinstance(expected, Mapping):
         yield from _match_mapping(expected, recorded, bound, is_loose)
-    elif isinstance(expected, list | tuple | deque | AbstractSet | ValuesView):
+    elif isinstance(expected, list | tuple | deque | UserList | AbstractSet | ValuesView):
+        if isinstance(recorded, FrozenDict):
+            recorded = flatten(recorded)
         if isinstance(recorded, tuple | frozenset) and len(recorded) == len(expected):
             if is_loose or isinstance(recorded, frozenset) or isinstance(expected, AbstractSet):
                 yield from _match_unordered(expected, recorded, bound, is_loose)
@@ -56,35 +65,74 @@ def match_result(expected: Any, recorded: Value, bound: Bindings, *, is_loose: b
         yield from _match_record(expected, names, recorded, bound, is_loose)
     elif expected == recorded or (expected.value if isinstance(expected, Enum) else str(expected)) == recorded:
         yield bound
-    elif hasattr(kind, "__attrs_attrs__"):
-        yield from _match_record(expected, tuple(field.name for field in kind.__attrs_attrs__), recorded, bound, is_loose)
-    elif hasattr(kind, "model_dump"):  # pydantic, whose extra and computed fields count too
-        yield from match_result(expected.model_dump(), recorded, bound, is_loose=is_loose)
 
 
-def _match_record(expected: object, names: tuple[str, ...], recorded: Value, bound: Bindings, is_loose: bool) -> Iterator[Bindings]:
-    kind, fields = type(expected), {name: getattr(expected, name) for name in names}
-    if type(recorded).__name__ == kind.__name__ and list_fields(type(recorded)) == names:
-        yield from _match_pairs([(value, getattr(recorded, name)) for name, value in fields.items()], bound, is_loose)
-    elif type(recorded) is tuple:
+def _has_own_rule(expected: object, recorded: Value) -> bool:
+    """Return True if both have one class, and its `==` does more than compare their parts.  It cannot bind a placeholder."""
+    kind = type(expected)
+    if kind in _PLAIN_CONTAINERS or get_class(recorded) is not kind:
+        return False
+    if not (has_own_equality(kind) or is_pydantic(kind) or issubclass(kind, OrderedDict)):
+        return False
+    return not _holds_placeholder(expected)
+
+
+def _holds_placeholder(expected: object) -> bool:
+    return Placeholder in map(type, list_leaves(take_template(expected)))
+
+
+def _match_record(expected: Any, names: tuple[str, ...], recorded: Any, bound: Bindings, is_loose: bool) -> Iterator[Bindings]:
+    kind = get_class(expected)
+    if type(recorded).__name__ == kind.__name__ and list_fields(type(recorded)) == names:  # the model may have its own copy of the class
+        if has_own_equality(kind) and not _holds_placeholder(expected):
+            if expected == build_record(kind, {name: restore(getattr(recorded, name)) for name in names}):
+                yield bound
+            return
+        pairs = [(getattr(expected, name), getattr(recorded, name)) for name in list_compared(kind)]
+        if is_pydantic(kind):
+            pairs.append((expected.model_extra or {}, take_template(getattr(recorded, "model_extra", None) or {})))
+        yield from _match_pairs(pairs, bound, is_loose)
+    elif has_own_equality(kind) and not _holds_placeholder(expected) and _equals(expected, restore(recorded)):
+        yield bound
+    elif is_pydantic(kind):  # its extra and computed fields count too
+        yield from match_result(expected.model_dump(serialize_as_any=True), recorded, bound, is_loose=is_loose)
+    elif isinstance(recorded, FrozenDict):
+        yield from match_result({name: getattr(expected, name) for name in names}, recorded, bound, is_loose=is_loose)
+    elif type(recorded) in (tuple, FrozenList):
+        fields = {name: getattr(expected, name) for name in names}
         for form in (fields, tuple(fields.values()), (kind.__qualname__, *fields.values())):
             yield from match_result(form, recorded, bound, is_loose=is_loose)
 
 
+def _equals(record: object, other: object) -> bool:
+    try:
+        return bool(record == other)
+    except (AttributeError, TypeError):  # a user's `__eq__` may expect only its own class
+        return False
+
+
+def _read_entries(recorded: Value) -> Mapping[Any, Any] | None:
+    """Return a recorded dict, which a file may hold as pairs.  Return None for any other value."""
+    if isinstance(recorded, FrozenDict):
+        return recorded
+    if not isinstance(recorded, tuple | frozenset) or not all(isinstance(pair, tuple) and len(pair) == 2 for pair in recorded):
+        return None
+    entries = dict(recorded)
+    return entries if len(entries) == len(recorded) else None
+
+
 def _match_mapping(expected: Mapping[Any, Any], recorded: Value, bound: Bindings, is_loose: bool) -> Iterator[Bindings]:
-    if not isinstance(recorded, tuple | frozenset) or len(recorded) != len(expected):
-        return
-    if not all(isinstance(pair, tuple) and len(pair) == 2 for pair in recorded):
-        return
-    found = dict(recorded)
-    if len(found) < len(recorded):
+    found = _read_entries(recorded)
+    if found is None:
         return
     if found == expected:
         yield bound
         return
+    if len(found) != len(expected):
+        return
     common = [(item, found[key]) for key, item in expected.items() if key in found]
     others = [pair for pair in expected.items() if pair[0] not in found]
-    unexplained = [pair for pair in recorded if pair[0] not in expected]
+    unexplained = [pair for pair in found.items() if pair[0] not in expected]
     for extended in _match_pairs(common, bound, is_loose):
         yield from _match_unordered(others, unexplained, extended, is_loose)
 
@@ -139,6 +187,8 @@ def measure_distance(expected: Any, recorded: Any) -> float:
     if type(expected) in (int, float) and type(recorded) in (int, float):
         difference: float = min(abs(expected - recorded), 1e12)
         return difference / (1 + difference)
+    if isinstance(recorded, FrozenDict):
+        recorded = tuple(recorded.items())
     if not isinstance(recorded, tuple | frozenset) or not isinstance(expected, Mapping | list | tuple | deque | AbstractSet):
         return float(next(match_result(expected, recorded, {}), None) is None)
     distance, left = 0.0, list(recorded)

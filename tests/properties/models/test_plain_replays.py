@@ -396,7 +396,7 @@ def test_a_set_of_numbers_is_sorted_without_a_wrapper_for_each(monkeypatch):
     assert set(formatted) == {1, 2, 3}
 
 
-def test_a_model_that_fails_on_a_converted_argument_names_keep_types():
+def test_a_model_gets_a_recorded_enum_member():
     class Size(enum.Enum):
         SMALL = 1
 
@@ -407,8 +407,7 @@ def test_a_model_that_fails_on_a_converted_argument_names_keep_types():
     log = killpoint.Recorder()
     with log.call("c1", "order", Size.SMALL) as attempt:
         attempt.result = "SMALL"
-    with pytest.raises(Exception, match="keep_types=True"):
-        killpoint.check(log, Menu)
+    assert killpoint.check(log, Menu).status == "valid"
 
 
 LATEST = None

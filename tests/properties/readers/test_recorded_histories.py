@@ -155,7 +155,7 @@ INVOKE = b"{:process 0, :type :invoke, :f :write, :value 3}\n"
         (LOG + b"INFO  jepsen.util - 0\t:invoke\t:re\xffad\t1\n", 11, "UTF-8"),
         (LOG + b"a\0b\n", None, "binary"),
         (LOG + b"another line\n" * 9000 + b"a\0b\n", 9011, "NUL"),
-        (b'{"format":"killpoint-history","version":4}\n', 1, "use a newer one"),
+        (b'{"format":"killpoint-history","version":5}\n', 1, "use a newer one"),
         (b'{"format":"killpoint-history","version":0}\n', 1, "no version 0"),
         (b'{"format":"killpoint-history","version":"x"}\n', 1, "header"),
         (b'{"format":"killpoint-history","version":1,"events":3}\n', None, "promises 3 events"),

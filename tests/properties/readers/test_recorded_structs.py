@@ -72,23 +72,23 @@ class Colour(enum.Enum):
     RED = "red"
 
 
-@pytest.mark.parametrize("options", [{}, {"frozen": True}, {"eq": False}, {"frozen": True, "eq": False}], ids=str)
+@pytest.mark.parametrize("options", [{}, {"frozen": True}, {"eq": False}], ids=str)
 @pytest.mark.parametrize(
     ("written", "read"),
     [(Colour.RED, "red"), (UUID(int=5), str(UUID(int=5))), ({"day": date(2020, 1, 2)}, {"day": "2020-01-02"}), (frozenset({1}), [1])],
 )
-def test_the_fields_of_a_struct_are_converted_and_compared_by_value(tmp_path, options, written, read):
+def test_without_types_the_fields_of_a_struct_are_converted_and_compared_by_value(tmp_path, options, written, read):
     box = msgspec.defstruct("Box", ["content"], **options)
     for content, expected in ((read, "valid"), ("other", "invalid")):
-        log = record(("write", box(box(written)), None), ("read", None, box(box(content))))
+        log = record(("write", box(box(written)), None), ("read", None, box(box(content))), keep_types=False)
         log.save(tmp_path / "history.jsonl")
         assert check(log.history(), "register").status == check(tmp_path / "history.jsonl", "register").status == expected
 
 
 @pytest.mark.parametrize("frozen", [False, True])
-def test_keep_types_also_keeps_the_types_of_fields(frozen):
+def test_the_fields_of_a_struct_keep_their_types(frozen):
     box = msgspec.defstruct("Box", ["content"], frozen=frozen)
-    assert record(("write", box(Colour.RED), None), keep_types=True).history().operations[0].argument.content is Colour.RED
+    assert record(("write", box(Colour.RED), None)).history().operations[0].argument.content is Colour.RED
 
 
 class Validated(msgspec.Struct, frozen=True):

@@ -59,8 +59,8 @@ def test_an_exception_is_an_unknown_outcome_and_renames_the_process(tmp_path: Pa
     with log.call(2, "put", ("x", 3)) as attempt:
         attempt.fail("read only")
     lost, got, refused = log.history().operations
-    assert (lost.outcome, lost.error, lost.argument, lost.process) == (Outcome.INFO, "TimeoutError: no answer", ("x", (1, (2,))), "1")
-    assert (got.outcome, got.result, got.process) == (Outcome.OK, (1, (2,)), "1/2")
+    assert (lost.outcome, lost.error, lost.argument, lost.process) == (Outcome.INFO, "TimeoutError: no answer", ("x", [1, {2}]), "1")
+    assert (got.outcome, got.result, got.process) == (Outcome.OK, [1, {2}], "1/2")
     assert (refused.outcome, refused.error) == (Outcome.FAIL, "read only")
     assert Linearizable(KeyValue()).judge(log.history().operations).status is Status.VALID
     assert check(log.history(), "kv").status is Status.VALID
@@ -127,8 +127,8 @@ class Colour(Enum):
         (np.arange(3), (0, 1, 2)),
     ],
 )
-def test_common_python_objects_become_history_values(value: object, recorded: object, tmp_path: Path) -> None:
-    log = Recorder()
+def test_without_types_common_objects_become_tuples_and_scalars(value: object, recorded: object, tmp_path: Path) -> None:
+    log = Recorder(keep_types=False)
     with log.call("a", "write", value):
         pass
     with log.call("a", "read") as attempt:
@@ -140,9 +140,9 @@ def test_common_python_objects_become_history_values(value: object, recorded: ob
 
 def test_an_unsupported_value_raises_at_once_and_leaves_the_history_valid() -> None:
     log = Recorder()
-    with pytest.raises(HistoryError, match="is not a supported history value: record a string or number"), log.call("a", "write", object):
+    with pytest.raises(HistoryError, match="is not a value: use numbers"), log.call("a", "write", object):
         pass
-    with pytest.raises(HistoryError, match="is not a supported history value"), log.call("a", "read") as attempt:
+    with pytest.raises(HistoryError, match="cannot be recorded"), log.call("a", "read") as attempt:
         attempt.result = object()
     with log.call("a", "read"):
         pass

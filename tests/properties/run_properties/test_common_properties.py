@@ -156,7 +156,7 @@ def test_no_duplicates_in_what_hosts_observe() -> None:
 def test_no_duplicates_rejects_unusable_input() -> None:
     story = Story()
     story.call("audit", None, 3)
-    with pytest.raises(HistoryError, match="a tuple"):
+    with pytest.raises(HistoryError, match="not a list"):
         story.verdict(NoDuplicates("audit"))
     with pytest.raises(ValueError, match="exactly one of"):
         NoDuplicates()

@@ -229,16 +229,6 @@ def test_a_world_cannot_be_stepped_from_within_one_of_its_hosts():
     assert "cannot be driven from within one of its own hosts" in crash.detail["message"]
 
 
-@pytest.mark.parametrize("value", [[1], {"a": 1}, {1}, bytearray(b"x"), object(), (1, [2])], ids=lambda value: type(value).__name__)
-def test_observed_values_must_be_immutable(value):
-    async def observes(host):
-        host.observe(fine=1, state=value)
-
-    _, found, (crash,), _ = play(observes)
-    assert found == [("n2", "TypeError")]
-    assert "n2 observes state, which could change afterwards" in crash.detail["message"]
-
-
 @pytest.mark.medium
 def test_trio_in_another_thread_is_independent_of_the_simulation():
     """It shares trio's random source and its threads with the world, which takes their places while it is stepped."""

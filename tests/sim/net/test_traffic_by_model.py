@@ -9,6 +9,7 @@ import pytest
 import trio
 from sim_worlds import idle, open_world
 
+from killpoint.properties.values import take_snapshot
 from killpoint.sim.net.corruption import corrupt_value
 from killpoint.sim.net.link_effects import LinkEffect
 from killpoint.sim.recording.trace import ServerSegment
@@ -73,7 +74,7 @@ def list_neighbours(value):
     "value", [True, 5, 0.0, 2.5, "ab", b"abcd", (1, 2), [b"ab", "c"], {"a": 1, "b": (2, 3)}, None, "", b"", (), [], {}]
 )
 def test_corruption_can_flip_each_bit_and_changes_nothing_else(value):
-    assert {repr(corrupt_value(value, number)) for number in range(200)} == set(map(repr, list_neighbours(value)))
+    assert {repr(corrupt_value(take_snapshot(value), number)) for number in range(200)} == set(map(repr, list_neighbours(value)))
 
 
 class Redis:

@@ -11,6 +11,7 @@ from itertools import combinations
 from msgspec.structs import replace
 
 from ....properties.history import Value
+from ....properties.values.snapshots import FrozenList, FrozenSet
 from ....sim.scenario import OperationSpec
 from ....sim.scenario.earlier_results import Earlier
 from ....sim.scenario.nested_values import list_parts, replace_parts
@@ -59,11 +60,11 @@ def _shorten_call(call: Call, operations: Mapping[str, OperationSpec]) -> Iterat
 
 
 def _list_shorter(value: Value) -> Iterator[Value]:
-    """Yield the value without some items of one tuple or set, outer containers first."""
+    """Yield the value without some items of one tuple, list or set, outer containers first."""
     parts = list_parts(value)
     if not parts:
         return
-    if type(value) in (tuple, frozenset):
+    if type(value) in (tuple, frozenset, FrozenList, FrozenSet):
         for kept in _list_subsets(parts):
             yield replace_parts(value, kept)
     for index, part in enumerate(parts):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import sys
+from collections import deque
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from datetime import datetime, time
@@ -17,6 +18,8 @@ from ....explore.explain.changes.places import Layouts
 from ....explore.explain.changes.snapshots import Copier
 from ....properties._secrets.masking import mask_document
 from ....properties.rendering import render
+from ....properties.values import restore
+from ....properties.values.kinds import list_fields
 from ....report.value_secrets import list_parts
 from ....sim.scenario.earlier_results import Earlier
 from ....sim.schedule import Action, Schedule
@@ -115,6 +118,7 @@ class Program:
 
     def _format(self, value: Any) -> str:
         """Return an expression for a value, and import its classes.  Killpoint's structs are written without their defaults."""
+        value = restore(value)
         self._import_class(type(value))
         if type(value) is Earlier:  # its `repr` is a phrase for reports
             return f"Earlier({', '.join(map(repr, dataclasses.astuple(value)))})"
@@ -169,10 +173,12 @@ def _list_parts(value: Any) -> list[object]:
     """Return the objects that the expression for a value shows."""
     if isinstance(value, dict):
         return [*value, *value.values()]
-    if isinstance(value, tuple | list | set | frozenset):
+    if isinstance(value, tuple | list | set | frozenset | deque):
         return list(value)
     if isinstance(value, msgspec.Struct):
         return list(msgspec.structs.astuple(value))
     if dataclasses.is_dataclass(value):
         return [getattr(value, field.name, None) for field in dataclasses.fields(value) if field.repr]
+    if (names := list_fields(type(value))) is not None:
+        return [getattr(value, name, None) for name in names]
     return [value.tzinfo] if isinstance(value, datetime | time) else []
