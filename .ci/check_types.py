@@ -2,7 +2,7 @@
 
 Usage: python .ci/check_types.py [--cache-dir FOLDER] [PATH ...]
 
-A path is a page of the manual, a folder of modules or one module.  A planted mistake in `tests/project/type_checks/` has a `type: ignore` comment
+A path is a page of the manual, a folder of modules or one module.  A planted mistake in the cases has a `type: ignore` comment
 with its error code, so mypy reports the comment if it misses the mistake.  All programs share one run of mypy, with the project's settings.
 After `mypy -p killpoint` it therefore takes a few seconds.
 """

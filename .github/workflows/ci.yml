@@ -65,7 +65,9 @@ jobs:
           - runner: macos-latest
             tests: tests/sim/test_sim_*.py tests/sim/faults tests/sim/net tests/test_civictrust_invariants.py
           - runner: ubuntu-24.04-arm
-            tests: tests/sim tests/testing tests/pytest_plugin tests/sim/processes/test_process_trees.py
+            tests: >-
+              tests/sim/test_*.py tests/sim/{disk,engines,faults,interpose,kernel,net,recovery,threaded,trio_engine}
+              tests/sim/processes/test_process_trees.py tests/testing tests/pytest_plugin
     name: ${{ matrix.runner }}
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 45

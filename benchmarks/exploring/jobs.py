@@ -85,7 +85,7 @@ def main() -> None:
     jobs = options.jobs
     if jobs < 2:
         parser.error("--jobs must be at least 2")
-    scenario = import_module(f"benchmarks.protocols.{options.protocol}").SCENARIO
+    scenario = import_module(f"benchmarks.systems.protocols.{options.protocol}").SCENARIO
     table = Table("test", "schedules", "1 job", f"{jobs} jobs", "parent's CPU", "ratio", "serial part", f"implied for {MANY_CORES} cores")
     for name, kind in (("machine()", machine(scenario)), ("with rules", add_rules(scenario))):
         schedules, alone, _ = measure(kind, 1, sys.maxsize, options.seconds)

@@ -13,7 +13,8 @@ from benchmarks import ROOT
 _PROTOCOLS = ROOT / "benchmarks" / "systems" / "protocols"
 _PRODUCTION = ROOT / "benchmarks" / "systems" / "production"
 _TESTS = [
-    ROOT / "tests" / name for name in ("", "explore", "explore/shrink", "explore/nemeses", "explore/campaign", "sim/threaded", "explore/detection")
+    ROOT / "tests" / name
+    for name in ("", "explore", "explore/shrink", "explore/nemeses", "explore/campaign", "sim/threaded", "explore/detection")
 ]
 
 PROTOCOLS = tuple(sorted(path.stem for path in _PROTOCOLS.glob("*.py")))

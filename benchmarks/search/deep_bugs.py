@@ -1,4 +1,4 @@
-"""Measure shrinking, the search with rules, or false alarms on the systems in `protocols/`.  `work.py` measures the default search.
+"""Measure shrinking, the search with rules, or false alarms on the systems in `systems/protocols/`.  `work.py` measures the default search.
 
     python -m benchmarks.search.deep_bugs [--production] [--seeds 3] [--seconds 60] (--shrink | --rules KIND | --clean N)
         [PROTOCOL[:MUTANT] ...]
@@ -7,7 +7,7 @@ Each search runs in a new process, so it pays for its own calibration.  Seconds 
 a table follows at the end.  `--clean N` alone runs only the correct protocols.  The exit code is 1 if a correct protocol fails.
 
 The protocols were written without looking at the generator.  Those in `_systems.HELD_OUT` must stay out of all tuning.
-`--production` selects the systems in `production/`, whose bugs are behind long timeouts and large thresholds.
+`--production` selects the systems in `systems/production/`, whose bugs are behind long timeouts and large thresholds.
 `--rules` searches with a `ClusterMachine`: a `plain` one, one with an `invariant`, or one with a `rule`.  Both of these do nothing.
 """
 
@@ -124,7 +124,7 @@ def main() -> int:
     parser = Parser(__doc__)
     selection = parser.add_mutually_exclusive_group()
     selection.add_argument("names", nargs="*", default=[], metavar="PROTOCOL[:MUTANT]")
-    selection.add_argument("--production", action="store_true", help="search the systems in production/")
+    selection.add_argument("--production", action="store_true", help="search the systems in systems/production/")
     parser.add_argument("--seeds", type=int, default=3, help="search with the seeds 1 to N")
     parser.add_argument("--seconds", type=float, default=60.0, help="the CPU seconds of one search")
     mode = parser.add_mutually_exclusive_group()

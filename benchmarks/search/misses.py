@@ -1,4 +1,4 @@
-"""Find out why the default search misses a bug of `protocols/`: its bad state is not reached, or no client sees it.
+"""Find out why the default search misses a bug of `systems/protocols/`: its bad state is not reached, or no client sees it.
 
     python -m benchmarks.search.misses [--seed 1] [--schedules 300] [--correct] [PROTOCOL[:MUTANT] ...]
 

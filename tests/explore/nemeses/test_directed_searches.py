@@ -18,7 +18,7 @@ from killpoint.sim.session import run
 from killpoint.strategies import schedules
 
 PLANTED = Path(__file__).parents[1] / "planted"
-REFERENCE = f"{Path(__file__).parents[3] / 'benchmarks' / 'protocols' / 'quorum_register.py'}:QuorumRegister"
+REFERENCE = f"{Path(__file__).parents[3] / 'benchmarks/systems/protocols/quorum_register.py'}:QuorumRegister"
 
 
 def list_digests(first, examples):

@@ -180,7 +180,7 @@ def test_a_supervisor_does_not_restart_after_a_configuration_error(tmp_path: Pat
 def test_systemd_finds_nothing_wrong_with_the_unit(tmp_path: Path) -> None:
     if shutil.which("systemd-analyze") is None:
         pytest.skip("systemd-analyze is not installed (Debian: package systemd)")
-    text = (ROOT / "packaging" / "statehoused.service").read_text("utf-8")
+    text = (ROOT / "model/statehouse/statehoused.service").read_text("utf-8")
     for name, unit in {"good": text, "bad": text.replace("Restart=always", "Restart=sometimes")}.items():
         assert "ExecStart=/usr/local/bin/statehoused\n" in unit
         path = tmp_path / f"{name}.service"
