@@ -23,7 +23,7 @@ from .threaded.spinning import HOST_WAITS
 from .workload.set_ups import run_set_ups
 from .world import World
 
-__all__ = ["Observer", "describe_mismatch", "find_limit", "is_limit", "look_before", "rerun"]
+__all__ = ["ObservedTrace", "Observer", "describe_mismatch", "find_limit", "is_limit", "look_before", "rerun"]
 
 
 def is_limit(name: str, kind: str) -> bool:
@@ -56,13 +56,16 @@ class Observer:
         """Look at the world after the last event, before its hosts are freed."""
 
 
-class _ObservedTrace(list[TraceEvent]):
+class ObservedTrace(list[TraceEvent]):
+    """A trace that passes each new event to an observer."""
+
     def __init__(self, world: World, observer: Observer) -> None:
         super().__init__()
         self._world = world
         self._observer = observer
 
     def append(self, event: TraceEvent) -> None:
+        """Add an event, and notify the observer."""
         super().append(event)
         _notify(self._world, self._observer.event, event)
 
@@ -89,7 +92,7 @@ def rerun(schedule: Schedule, scenario: type[Scenario], observer: Observer, opti
     with closing(open_session(schedule, scenario, options.replace(trace=True, start=False))) as session:
         world = session.world
         session._clients.start()  # the set-ups come later, so that the observer sees them
-        world.event_log.trace_to(_ObservedTrace(world, observer))
+        world.event_log.trace_to(ObservedTrace(world, observer))
         if horizon is not None:
             horizon.ended = None
         with world.drive:

@@ -33,7 +33,7 @@ from killpoint.explore.explain.failure import explain_failure
 from killpoint.explore.findings.finding import BRIEF_TRIALS
 from killpoint.explore.shrink import Shrinker
 from killpoint.explore.storage.schedule_files import write_failure
-from killpoint.report.failures.story import StoryRow, TimelineRow
+from killpoint.report.failures.story import StoryRow
 from killpoint.report.failures.timeline import name_hosts
 from killpoint.report.formatting import seconds as format_seconds
 from killpoint.sim import codec
@@ -65,9 +65,9 @@ class FaultyCall(NamedTuple):
     function: str
     caller: str
 
-    def matches(self, row: StoryRow | TimelineRow) -> bool:
-        """Return True if the row shows this call.  A row of folded traffic shows no call."""
-        return row.kind != "folded" and self.host in (row.host, *getattr(row, "receivers", ())) and abs(row.time - self.time) <= TOLERANCE
+    def matches(self, row: StoryRow) -> bool:
+        """Return True if the row shows this call."""
+        return self.host in (row.host, *row.receivers) and abs(row.time - self.time) <= TOLERANCE
 
 
 class Score(NamedTuple):
@@ -149,10 +149,10 @@ def score_story(protocol: str, mutant: str, path: Path) -> Score:
     seconds = time.process_time() - began
     story = report.story or sys.exit(f"{path} has no story: {' '.join(report.warnings)}")
     lines = report.lines("Schedule")
-    printed = [step for step in story.steps if any(f"{format_seconds(step.time)}    {name_hosts(step)}  " in line for line in lines)]
+    printed = [step for step in story.rows if any(f"{format_seconds(step.time)}    {name_hosts(step)}  " in line for line in lines)]
     call = find_last_faulty_call(filed.schedule, scenario)
     matching = list(filter(call.matches, story.rows))
-    functions = {name for row in matching for line in row.stack for name in line.function.split(".")}
+    functions = {name for row in matching for line in (*row.stack, *row.sources) for name in line.function.split(".")}
     if call.function in functions:
         named = "function"
     elif call.caller in functions:

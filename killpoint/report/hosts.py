@@ -15,8 +15,10 @@ from ..properties.history import Value
 from ..sim.recording.trace import TraceEvent
 from .formatting import link_pairs, value_text
 
-__all__ = ["TERMS", "Cut", "LaneSpan", "TracedHostState", "cuts", "spans", "states_at"]
+__all__ = ["LEADING_ROLES", "TERMS", "Cut", "LaneSpan", "TracedHostState", "cuts", "spans", "states_at"]
 
+LEADING_ROLES = ("leader", "primary", "master", "coordinator", "sequencer")
+"""The roles that a protocol usually gives to one host in each term."""
 TERMS = ("term", "view", "epoch", "ballot")
 """The names under which protocols report a leadership term."""
 

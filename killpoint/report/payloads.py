@@ -51,12 +51,14 @@ class Payload(NamedTuple):
         text: The data for a reader, such as `accept(slot=1, value=2)`.  It may hold any character.
         fields: The names and values in the data, for comparing two messages.  A value without a name has the name "".
         complete: Whether the data ends where a message ends.
+        is_cut_dump: Whether no form fits, and `text` has only the first bytes in hexadecimal.
     """
 
     name: str
     text: str
     fields: Fields
     complete: bool
+    is_cut_dump: bool = False
 
 
 def read_payload(data: bytes) -> Payload:
@@ -66,7 +68,7 @@ def read_payload(data: bytes) -> Payload:
         return payload
     shown = mask_bytes(data)
     more = " ..." if len(shown) > _SHOWN_BYTES else ""
-    return Payload("", shown[:_SHOWN_BYTES].hex(" ") + more, (("", data),), complete=False)
+    return Payload("", shown[:_SHOWN_BYTES].hex(" ") + more, (("", data),), complete=False, is_cut_dump=bool(more))
 
 
 def strip_interim(data: bytes) -> bytes:

@@ -143,6 +143,8 @@ _KEPT = {
     "units:": "keeps only the unsynced changes numbered {}",
 }
 
+_DISK_CALLS = {"": "disk operation", "write": "write to a file", "append": "append to a file", "fsync_directory": "fsync of a directory"}
+
 _FLOOD = 50
 """The equal events in a row that a timeline lists one by one."""
 
@@ -404,6 +406,10 @@ def _describe_boundary(boundary: Boundary) -> str:
         return ", ".join([_describe_trigger(boundary), *calls])
     host = "any host" if boundary.host == "any" else boundary.host
     where = f"when {host} reaches {boundary.event} the {_ordinal(boundary.ordinal)} time"
+    kind, _, call = boundary.event.partition(":")
+    if kind == "disk":
+        name = _DISK_CALLS.get(call, call)
+        where = f"just before {host}'s {_ordinal(boundary.ordinal) if boundary.ordinal > 1 else 'next'} {name}"
     return f"{where} in phase {boundary.phase}" if boundary.phase else where
 
 
@@ -423,6 +429,10 @@ def _describe_fault(fault: Fault) -> str:
         return f"power-loss {target}, {_KEPT.get(fault.keep) or _KEPT[form + colon].format(which)}"
     if isinstance(fault, Partition):
         return _describe_partition(fault)
+    if type(fault) is Cancellation:
+        task = "a request's handler" if fault.handler else "an operation"
+        when = f"{fault.after:g} s after it begins" if fault.after else "when it begins"
+        return f"cancel {task} {when} to wait at the {_ordinal(fault.awaits) if fault.awaits > 1 else 'next'} await"
     if type(fault) is RollingRestart:  # a subclass may describe itself
         name = f"{fault.kind()} {fault.version}".rstrip()
         return f"{name}, gap {fault.gap:g} s, down {fault.downtime:g} s, grace {fault.grace:g} s"

@@ -18,9 +18,9 @@ from ..report.failures.places import place_lines
 from ..report.failures.races import RaceReport, race_report_lines
 from ..report.failures.sections import fit_violation
 from ..report.failures.statements import statement_report_html
-from ..report.failures.story import CodePlace, Story, fact_lines, story_lines
+from ..report.failures.story import CodePlace, Story, fact_lines
 from ..report.failures.story_graph import build_story_graph
-from ..report.failures.timeline import build_timeline
+from ..report.failures.timeline import story_lines
 from ..report.failures.timeline_html import failure_html
 from ..report.text import run_lines, timeline_lines, verdict_lines
 from ..report.wire import build_statement_report
@@ -111,7 +111,7 @@ class Explanation:
 
     @property
     def places(self) -> tuple[CodePlace, ...]:
-        """The functions of "Where to look", each with its `function`, `source`, `host` and `facts`."""
+        """The functions that raised, waited or were interrupted, each with its `function`, `source`, `host` and `facts`."""
         return self.story.places
 
     @property
@@ -144,8 +144,7 @@ class Explanation:
         return f"<Explanation of {self.verdict.name}: {len(self.graph)} events and operations>"
 
     def _repr_html_(self) -> str:
-        timeline = build_timeline(self._record, self.story)
-        verdict = "\n".join(fit_violation(self._record, _EVIDENCE_LINES, timeline.list_calls()))
+        verdict = "\n".join(fit_violation(self._record, _EVIDENCE_LINES, self.story.list_calls()))
         remarks = "\n".join(self._list_remarks())
-        parts = failure_html(timeline, self.story) + statement_report_html(self.statements, is_open=False)
+        parts = failure_html(self.story) + statement_report_html(self.statements, is_open=False)
         return f"{_PRE}{escape(verdict)}</pre>{parts}{_PRE}{escape(remarks)}</pre>"

@@ -11,6 +11,7 @@ import inspect
 import traceback
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import takewhile
+from pathlib import PurePath
 from types import AsyncGeneratorType, CodeType, FrameType
 from typing import Any, TypeVar
 
@@ -24,6 +25,7 @@ __all__ += [
     "list_stack",
     "locate_program",
     "name_package",
+    "name_source",
     "part_of_importlib",
     "select_frames",
     "strip_site_packages",
@@ -95,6 +97,16 @@ def strip_site_packages(filename: str) -> str:
 def name_package(filename: str) -> str:
     """Return the top-level name of an installed package, or "" for any other file."""
     return find_origin(filename).package if is_installed(filename) else ""
+
+
+@cache_per_project
+def name_source(filename: str) -> str:
+    """Return the short name of a source file.  It begins with the file's package, unless the file is in the user's project."""
+    origin = find_origin(filename)
+    if origin.owner in (Owner.LIBRARY, Owner.KILLPOINT) and origin.path:
+        return origin.path.removeprefix("killpoint/model/")
+    path = PurePath(filename)
+    return "/".join(path.parts[-2:]) if path.name == "__init__.py" else path.name
 
 
 def select_frames(files: Sequence[str], most: int = 0) -> list[int]:

@@ -41,7 +41,7 @@ def test_a_replay_prints_story_schedule_verdict_and_comparison(killpoint: Killpo
     assert ended.code == 1
     lines = ended.out.splitlines()
     assert lines[0] == "Schedule (no random delays; seed 1):"
-    assert "kill n1, restarts at 0.300 s" in ended.out.partition("Story, from")[2]
+    assert "0.300 s    n1  restarts" in ended.out.partition("Timeline, from")[2]
     assert any(re.fullmatch(r" +0\.200 s  kill n1 +for 0\.1 s +injected on n1, at \w+\.py:\d+ in \w+", line) for line in lines)
     assert "Undecided: NoCrash.  The violation ended the run." in lines
     assert any(line.startswith("Linearizable(Register) fails: a read returned None") for line in lines)

@@ -273,10 +273,10 @@ def test_of_several_hosts_only_the_one_whose_loss_matters_is_blamed():
     assert explain_crashes(record, Stores, stop=lambda: True).note == "The search for a missing step stopped after 0 runs."
 
 
-def test_a_sync_that_sqlite_omits_gets_a_pragma_as_its_fix(reports):
+def test_a_sync_that_sqlite_omits_gets_no_fix_and_names_the_pragma(reports):
     main = 'import sqlite3\nsqlite3.connect("db").executescript("pragma synchronous = off; create table t (x)")\nprint(1)'
     report = next(reports(main, 'not printed or os.path.exists("db")', keeps=("none",)))
-    assert {"PRAGMA synchronous" in each.fix for each in report.suggestions} == {True}
+    assert {(each.fix, "PRAGMA synchronous" in each.fact) for each in report.suggestions} == {("", True)}
 
 
 @pytest.mark.medium

@@ -85,7 +85,7 @@ def test_pytest_finds_a_failure_again_under_a_fixed_seed_and_keeps_it_as_a_regre
 def test_a_run_that_differs_has_a_story_and_the_setting_that_repairs_it():
     command = "killpoint explore test_votes.py:Labelled --examples 1 --jobs 1 -v"
     report = execute(command)
-    assert "The story is of a second run" in report
+    assert "The steps are from a second run" in report
     assert re.search(r"Replays differ.* one .*label.* other .*label", report)
     names = re.search(r"add (\[.*?\]) to the scenario's `repeatable_ids`", report)[1]
     Path("test_votes.py").write_text(f"{PROGRAM}    repeatable_ids = {names}\n")

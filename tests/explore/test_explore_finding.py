@@ -89,7 +89,7 @@ class NeverStarts(Forgetful):
 def test_a_failure_without_actions_is_reported_as_such(tmp_path: Path) -> None:
     done = shrink_and_save(NeverStarts, Shrinker(NeverStarts, search(NeverStarts, seed=1, examples=1)), folder=tmp_path, name="TestIt")
     lines = done.lines()
-    (shrunk,) = [place for place, line in enumerate(lines) if line.startswith("Where to look")]
+    (shrunk,) = [place for place, line in enumerate(lines) if line.startswith("Timeline, from")]
     assert lines[shrunk - 1] == "    (no action is needed)"
 
 

@@ -99,7 +99,7 @@ def test_a_planted_bug_fails_the_test_with_the_shrunk_schedule_only() -> None:
     limit = r"(; reached the run limit, continue with `killpoint shrink`)?"  # the limit is low in these tests
     pattern = rf"Shrunk from \d+ actions to [234] \(\d+ runs, \d+\.\d s{limit}\), confirmed in a fresh process; no random delays:"
     assert re.fullmatch(pattern, lines[middle])
-    (story,) = [place for place, line in enumerate(lines) if line == "Where to look:"]
+    (story,) = [place for place, line in enumerate(lines) if line.startswith("Timeline, from")]
     assert f" actions to {len(lines[middle + 1 : story])} (" in lines[middle]
     assert lines[-4] == f"Replay:   killpoint replay {failed.path}"
     assert lines[-3] == f"Look:     killpoint replay {failed.path} --html run.html"

@@ -195,7 +195,7 @@ def test_an_explanation_is_the_causal_past_of_the_violation_and_nothing_else(los
     assert max(index for kind, index in explained.graph if kind == "event") == read.completed
     assert any("kill" in line for line in explained.words)
     assert str(explained).startswith("Linearizable(Register) fails: ")
-    assert "Story, from " in str(explained)
+    assert "Timeline, from " in str(explained)
     assert explained._repr_html_().startswith("<pre")
 
 

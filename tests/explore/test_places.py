@@ -1,4 +1,4 @@
-"""The report names the functions at which to look, each with a fact that is true of the run."""
+"""The report names the functions that raised, waited or were interrupted, each with a fact that is true of the run."""
 
 import asyncio
 import importlib
@@ -20,9 +20,11 @@ from killpoint.explore.explain.failure import explain_failure
 from killpoint.explore.findings import finding
 from killpoint.properties import Linearizable, NoDuplicates, Register
 from killpoint.properties._secrets.masking import mask
+from killpoint.report.failures.actions import add_actions
 from killpoint.report.failures.fitting import wrap_line
 from killpoint.report.failures.sections import fit_violation
-from killpoint.report.failures.timeline import build_timeline, fit_timeline
+from killpoint.report.failures.story import Story
+from killpoint.report.failures.timeline import fit_timeline
 from killpoint.sim import codec
 from killpoint.sim.schedule import Call, Inject, Schedule
 from killpoint.sim.session import run
@@ -80,7 +82,7 @@ def test_the_parts_have_one_order():
     report = explain(Box, *LOST_WRITE)
     short, full = ([line.split()[0].rstrip(":,") for line in report.lines("Schedule", verbose=v) if line[0] != " "] for v in (False, True))
     assert short == ["Linearizable(Register)", "The", "Schedule"]
-    assert full[:4] == ["Linearizable(Register)", "Schedule", "Where", "Story"]
+    assert full[:3] == ["Linearizable(Register)", "Schedule", "Timeline"]
 
 
 @pytest.mark.parametrize("library", [asyncio, trio])
@@ -218,21 +220,19 @@ def test_a_race_without_faults_names_the_package_first(counter):
     text = "\n".join(report.lines("Schedule"))
     assert len(set(re.findall(r"tinycounter.py:\d+ increment", text))) == 2  # the read and the write
     assert "tinywire.py" not in text
-    sends = [row for row in report.story.rows if row.stack and row.stack[0].function == "ask"]
-    assert {row.find_main_frame().function for row in sends} == {"increment"}
 
 
 def test_the_places_stay_if_the_traced_run_differs():
-    record = run(Schedule("test", 1, LOST_WRITE), Box, trace=True)
-    story = explain_failure(replace(record, digest="another"), Box).story
-    assert story.places[0].function == "remember"
-    assert any(note.startswith("The places are from a traced run") for note in story.notes)
+    record = run(Schedule("test", 1, (KILL, Call(0.4, "c1", "work", {}))), Slots, trace=True)
+    story = explain_failure(replace(record, digest="another"), Slots).story
+    assert story.places[0].function == "Slot.use"
+    assert any("from a second run" in note for note in story.notes)
 
 
 @pytest.mark.parametrize(("calls", "shown"), [(25, 25), (60, 10)])
 def test_only_a_long_schedule_is_cut_and_it_keeps_its_last_calls(calls, shown):
     actions = tuple(Call(0.1 * number, "c1", "write", {"value": number}) for number in range(1, calls + 1))
-    lines = fit_timeline(build_timeline(run(Schedule("test", 1, actions), Box), None), 0)
+    lines = fit_timeline(add_actions(run(Schedule("test", 1, actions), Box), Story()), 0)
     values = [int(match[1]) for line in lines if (match := re.search(r"write\((\d+)", line))]
     assert values == list(range(calls - shown + 1, calls + 1))
     assert (f"{calls - shown} more actions" in lines[-1]) == (calls > shown)
@@ -283,9 +283,9 @@ def test_a_notebook_leads_with_the_same_parts_and_names_the_file(tmp_path):
     codec.write(tmp_path / "lost.json", Schedule("test", 1, LOST_WRITE))
     loaded = killpoint.load(tmp_path / "lost.json", Box)
     for page in (loaded.explain()._repr_html_(), loaded.timeline().html()):
-        assert page.index("<summary>Timeline") < page.index("Story, from")
+        assert page.count("<summary>Timeline") == 1
     text = str(loaded.explain())
-    assert text.index("Schedule") < text.index("Where to look") < text.index("Story, from")
+    assert text.index("Schedule") < text.index("Timeline, from")
     assert f"{tmp_path}/lost.json trace" in loaded.timeline().html()
 
 

@@ -19,10 +19,10 @@ from killpoint import KeyTheft, Scenario, faults, operation, unique
 from killpoint.cli import main
 from killpoint.explore.explain.failure import explain_failure
 from killpoint.explore.explain.spans import recorder
-from killpoint.explore.explain.wrong_answer import find_wrong_answer
+from killpoint.explore.explain.wrong_answer import find_wrong_answer, locate_wrong_answer
 from killpoint.properties import KeyValue, Linearizable, Register, RevocationEnforced
-from killpoint.report.failures.places import place_lines
-from killpoint.report.failures.requests import shorten_apart
+from killpoint.report.failures.eliding import shorten_apart
+from killpoint.report.failures.timeline_html import failure_html
 from killpoint.sim import codec
 from killpoint.sim.schedule import Call, Inject, Schedule
 from killpoint.sim.session import run
@@ -287,9 +287,9 @@ class Replicated(Box):
 
 
 def test_equal_rows_are_joined_and_a_loss_is_shown():
-    lines = place_lines(explain(Replicated, Inject(0.05, faults.Kill("r3", duration=2)), *WRITE_AND_READ).story)
-    assert "    0.101 s      r1, r2  7001 -> 'stored 7001'  [replica, forget]" in lines
-    assert "    0.105 s      r3  7001 lost (host down)" in lines
+    story = explain(Replicated, Inject(0.05, faults.Kill("r3", duration=2)), *WRITE_AND_READ).story
+    rows = [(row.host, *row.others, row.outcome, row.functions) for row in story.requests if row.depth == 2]
+    assert rows == [("r1", "r2", "-> 'stored 7001'", ("replica", "forget")), ("r3", "lost (host down)", ())]
 
 
 def test_a_request_that_arrives_during_a_recovery_has_its_functions():
@@ -329,7 +329,7 @@ def test_a_background_change_that_a_request_reads_gets_a_row():
     [row] = [row for row in story.requests if row.sender == "clock"]
     assert row.remark == "db: table loses {'value': 7001}"
     assert "expire" in list_functions(story, "tick")
-    assert f"Left out: {story.other_requests} other requests." in "\n".join(place_lines(story))
+    assert f"Left out: {story.other_requests} other requests." in failure_html(story)
 
 
 def test_a_forgery_shows_the_revocation_on_the_accepting_host():
@@ -388,7 +388,6 @@ def test_the_question_has_functions_changes_and_disk_operations_without_secrets(
     page = played.explain()._repr_html_()
     assert "markup=&#x27;&lt;i&gt;&#x27;" in page
     assert "Xk29fjq81Lm" not in str(table) + page + repr(played.explain().story.requests)
-    assert [place.function for place in played.explain().places] == ["log_in", "journal"]
 
 
 @pytest.mark.parametrize("subject", ["read", "c2", 2])
@@ -488,7 +487,7 @@ def test_joined_rows_do_not_spread_the_requests_of_one_host_over_all():
             message.reply(None)
 
     explained = play(type("Repeating", (Box,), {"hosts": {**Replicated.hosts, "db": repeating}})).explain()
-    assert "r1, r2  7001 -> 'stored 7001' (4 in all)" in "\n".join(place_lines(explained.story))
+    assert [(row.host, row.others, row.count) for row in explained.story.requests if row.depth == 2] == [("r1", ("r2",), 4)]
     assert "on r1: replica, forget" in explained._repr_html_()
 
 
@@ -504,9 +503,9 @@ def test_a_refused_reply_is_not_the_answer():
     assert [row["step"].strip() for row in rows if row["kind"] in ("request", "answer")] == ["from c2: 'get'", "answers c2 None"]
 
 
-def test_the_story_of_an_untraced_run_has_the_wrong_answer():
+def test_the_report_of_an_untraced_run_has_the_wrong_answer():
     report = explain_failure(run(Schedule("test", 1, WRITE_AND_READ), Journal), Journal)
-    assert report.story.wrong_answer == ("db", pytest.approx(0.501))
+    assert locate_wrong_answer(report.record) == ("db", pytest.approx(0.501))
 
 
 def test_a_question_lets_a_host_import_a_submodule_called_stdout(tmp_path, monkeypatch):

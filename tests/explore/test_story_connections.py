@@ -115,7 +115,7 @@ def report(scenario, *injected, verbose=True):
     assert not explained.warnings
     assert explained.record.digest == record.digest
     lines = explained.lines("Schedule", verbose=verbose)
-    return " ".join(" ".join(lines).partition("Story, from" if verbose else "Schedule:")[2].split())
+    return " ".join(" ".join(lines).partition("Timeline, from" if verbose else "Schedule:")[2].split())
 
 
 @pytest.mark.medium

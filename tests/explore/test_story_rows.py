@@ -11,8 +11,8 @@ from killpoint import Boundary, Call, Inject, Scenario, Schedule, Unknown, fault
 from killpoint.explore.explain.changes import record_changes
 from killpoint.explore.explain.story import build_story
 from killpoint.properties import Durable, Progress
-from killpoint.report.failures.story import TimelineRow
-from killpoint.report.failures.timeline import FailureTimeline, build_timeline, fit_timeline
+from killpoint.report.failures.story import Story, StoryRow
+from killpoint.report.failures.timeline import fit_timeline
 from killpoint.sim.session import run
 
 stored = ()
@@ -105,7 +105,7 @@ def read_line(row):
 def test_the_forgotten_variable_is_named_with_its_last_write(program, value):
     story = build_story(*fail(program, value))
     (row,) = (row for row in story.rows if "# stores" in read_line(row))
-    assert row.reaction == f"on c1's {value}"
+    assert row.reaction == f"on c1's {value!r}"
     assert repr(value) in row.text
     (fact,) = story.facts
     assert f"last written at {row.stack[0]}" in fact
@@ -122,13 +122,10 @@ async def write_and_count(host):
         message.reply(())
 
 
-@pytest.mark.parametrize(("shows_all_effects", "counts"), [(True, 2), (False, 1)])
-def test_a_small_value_is_found_in_a_file_and_not_in_an_equal_counter(monkeypatch, shows_all_effects, counts):
-    if shows_all_effects:  # otherwise the row of the write has no room for the counter
-        monkeypatch.setattr("killpoint.explore.explain.story.reactions._DETAILS", 100)
+def test_a_small_value_is_found_in_a_file_and_not_in_an_equal_counter():
     story = build_story(*fail(write_and_count))
-    assert sum("count 0 -> 1" in row.text for row in story.rows) == counts
-    (row,) = (row for row in story.rows if row.kind == "item" and row.host == "n1")
+    assert [row.is_context for row in story.rows if "count 0 -> 1" in row.text] == [True, True]
+    (row,) = (row for row in story.rows if row.kind == "disk" and not row.is_context)
     assert "writes [1] to file values" in row.text
     assert "disk.write" in read_line(row)
 
@@ -203,7 +200,7 @@ def test_the_change_of_another_thread_is_shown_before_a_crash():
 
     rows = build_story(run(Schedule("threads", seed=0), Threads), Threads).rows
     assert any("gains ['job']" in row.text and "# stores" in read_line(row) for row in rows)
-    assert rows[-1].kind == "crash"
+    assert rows[-1].mark == "fails"
 
 
 @pytest.mark.medium
@@ -250,27 +247,35 @@ async def expire_file(host):
 
 @pytest.mark.parametrize("program", [expire_variable, expire_file])
 def test_the_last_write_that_touched_a_lost_item_is_the_first_step(program):
-    sources = [step.sources[0] for step in build_story(*fail(program, "job-1")).steps if step.rank == 1]
+    sources = [step.sources[0] for step in build_story(*fail(program, "job-1")).rows if step.rank == 1]
     assert ["# loses" in linecache.getline(source.file, source.line) for source in sources] == [True]
 
 
 @pytest.mark.medium
-def test_a_routine_start_has_one_row():
+def test_frequent_unrelated_steps_are_shown_only_without_a_limit():
     async def program(host):
-        for name in "abc":
-            await host.disk.write(name, b"settings")
-            await trio.sleep(0.025)
+        store = Store()
+        for _ in range(10):
+            store.read()
+            await trio.sleep(0.001)
         await serve(host, str, tuple)
 
     failure = fail(program)
-    rows = build_story(*failure).rows
-    assert [row.text.partition(",")[0] for row in rows if row.kind in ("folded", "file")] == ["starts", "restarts"]
-    assert sum(row.kind == "file" for row in build_story(*failure, limit=None).rows) == 6
+    assert not any("count" in row.text for row in build_story(*failure).rows)
+    assert sum("count" in row.text for row in build_story(*failure, limit=None).rows) == 20
+
+
+def test_a_step_has_the_request_that_caused_it():
+    rows = build_story(*fail(keep_in_local)).rows
+    (change,) = (row for row in rows if row.kind == "change")
+    (request,) = (row for row in rows if row.index == change.cause)
+    (call,) = (row for row in rows if row.index == request.cause)
+    assert (request.kind, call.text) == ("request", "add(1)")
 
 
 def test_a_fault_is_never_cut():
     text = "partition " + ", ".join(f"replica-{number}" for number in range(40))
-    lines = fit_timeline(FailureTimeline((TimelineRow(0.1, 1, "", "fault", text),)), 3)
+    lines = fit_timeline(Story((StoryRow(0.1, 1, "", "fault", text),)), 3)
     assert text in " ".join(" ".join(lines).split())
 
 
@@ -280,7 +285,7 @@ def test_a_fault_on_any_host_names_the_host_that_it_struck():
     kill = Inject(0.2, faults.Kill(target="any", duration=0.1), Boundary("any", "deliver", 1))
     record = run(record.schedule.replace(actions=(call, kill, Call(0.3, "c1", "add", {"value": 2}))), scenario)
     (row,) = (row for row in build_story(record, scenario).rows if row.kind == "fault")
-    assert row.text.startswith("kill n1,")
+    assert (row.host, row.text[:4]) == ("n1", "kill")
 
 
 @pytest.mark.parametrize("asks_client", [False, True])
@@ -324,9 +329,9 @@ def test_a_forgotten_hint_that_only_avoids_another_bug_is_not_a_fact(asks_client
 @pytest.mark.parametrize("room", [4, 12])
 def test_an_error_takes_the_lines_that_it_needs_from_other_rows(room):
     error = "the health check failed ten times, because " + "the pool is empty and " * 4 + "nothing refills it"
-    rows = [TimelineRow(0.1, place, "n1", "change", f"count -> {place}", rank=place + 1) for place in range(11)]
-    rows.append(TimelineRow(0.2, 11, "c1", "call", "check()", outcome=f"has an unknown outcome: {error}"))
-    lines = fit_timeline(FailureTimeline(tuple(rows)), room)
+    rows = [StoryRow(0.1, place, "n1", "change", f"count -> {place}", rank=place + 1) for place in range(11)]
+    rows.append(StoryRow(0.2, 11, "c1", "call", "check()", outcome=f"has an unknown outcome: {error}"))
+    lines = fit_timeline(Story(tuple(rows)), room)
     assert len(lines) == room
     assert error in " ".join(" ".join(lines).split())
 
@@ -343,7 +348,7 @@ def test_the_error_of_a_call_is_whole_in_its_row():
             raise Unknown(error)
 
     record = run(Schedule("sick", 0, ()), Sick)
-    lines = fit_timeline(build_timeline(record, build_story(record, Sick)), 12)
+    lines = fit_timeline(build_story(record, Sick), 12)
     assert error in " ".join(" ".join(lines).split())
 
 

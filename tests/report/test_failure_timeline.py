@@ -2,8 +2,10 @@
 
 import importlib
 import logging
+import pickle
 import queue
 import re
+import socket
 import sys
 import threading
 import time
@@ -18,7 +20,7 @@ import killpoint
 from killpoint import Scenario, faults, operation, unique
 from killpoint.explore.explain.failure import explain_failure
 from killpoint.explore.explain.story import facts
-from killpoint.properties import Agreement, KeyValue, Linearizable, NoDuplicates
+from killpoint.properties import Agreement, Available, KeyValue, Linearizable, NoDuplicates
 from killpoint.report.failures.eliding import elide
 from killpoint.sim.schedule import Boundary, Call, Inject, Schedule
 from killpoint.sim.session import run
@@ -170,7 +172,7 @@ def test_a_write_on_another_host_is_no_place_of_a_crash():
         gate.divide()
 
     text = " ".join(report(with_host(guard, hosts=dict.fromkeys(["aside", "db"], guard)), GET).split())
-    assert "on db, reached a write of self.level" in text
+    assert "on db: self.level = 0 reached a write of self.level" in text
     assert "aside" not in text
 
 
@@ -460,3 +462,111 @@ def test_the_page_opens_on_the_wrong_answer_and_no_scrolling_area_is_inside_anot
     """
     page = play(Table, *EVICTION[:-1], *reads, GET).timeline().html()
     assert asked(page, script, tmp_path) == {"visible": True, "nested": []}
+
+
+def test_a_write_that_a_kill_kept_from_its_sync_needs_a_sync_during_recovery():
+    async def trusting(host):
+        if not await host.disk.exists("log"):
+            await host.disk.write("log", b"")
+            await host.disk.fsync_directory()
+        while True:
+            message = await host.receive()
+            if message.body[1] is not None and not await host.disk.read("log"):
+                await host.disk.append("log", b"%d" % message.body[1])
+                await host.disk.fsync("log")
+            message.reply(int(await host.disk.read("log") or 0) or None)
+
+    kill = Inject(0.05, faults.Kill("db", duration=0.1), Boundary("db", "disk:fsync"))
+    again = Call(0.5, "c3", "put", PUT.arguments)
+    text = " ".join(report(with_host(trusting), kill, PUT, again, Inject(1.0, faults.PowerLoss("db", duration=0.1)), GET).split())
+    assert "Fix: during recovery, fsync log before relying on it." in text
+    assert "right after" not in text
+    assert "dies after" not in text, "the host was idle"
+
+
+def test_a_sync_that_comes_after_the_reply_is_to_be_moved():
+    async def hasty(host):
+        await host.disk.append("log", b"")
+        await host.disk.fsync_directory()
+        while True:
+            message = await host.receive()
+            if message.body[1] is not None:
+                await host.disk.append("log", b"%d" % message.body[1])
+            message.reply(int(await host.disk.read("log") or 0) or None)
+            await host.disk.fsync("log")
+
+    loss = Inject(0.05, faults.PowerLoss("db", duration=0.1), Boundary("db", "disk:fsync"))
+    text = " ".join(report(with_host(hasty), loss, PUT, GET).split())
+    assert re.search(r"comes too late\. Fix: finish that fsync before the message to c1", text)
+
+
+def test_two_leaders_of_one_term_are_shown_and_two_followers_are_not():
+    async def rival(host):
+        host.observe(role="follower", term=1)
+        await trio.sleep(0.01 if host.name == "db" else 0.02)
+        host.observe(role="leader", term=2)
+        host.observe(role="follower", term=3)
+        await cache(host)
+
+    text = report(with_host(rival, hosts=dict.fromkeys(["db", "other"], rival)), PUT, Inject(1.0, faults.Kill("db", duration=0.1)), GET)
+    assert re.search(r"0\.010 s +db  reports the role leader in term 2", text)
+    assert "other  reports the role leader in term 2, as db did at 0.010 s" in text
+    assert "term 3, as" not in text
+
+
+def test_a_hang_that_only_a_probe_shows_ends_with_that_call_and_its_wait():
+    async def stuck(host):
+        while True:
+            message = await host.receive()
+            if host.incarnation > 1:
+                await trio.Event().wait()
+            message.reply(None)
+
+    text = report(with_host(stuck, properties=(), recovery_time=5), PUT, Inject(1.0, faults.Kill("db", duration=0.1)))
+    ending = " ".join(text.partition("db  restarts")[2].split())
+    assert re.search(r"in the check for hangs has an unknown outcome: .* <- stalls .* c\d > db .* no answer .* waits at `await ", ending)
+
+
+def test_a_stall_under_a_lasting_fault_shows_the_send_that_blocks():
+    def reader(_host):
+        with socket.create_server(("", 7000)) as listener, listener.accept()[0] as feed:
+            while feed.recv(1 << 20):
+                pass
+
+    def writer(host):
+        def publish():
+            time.sleep(0.01)
+            with socket.create_connection(("reader", 7000)) as feed:
+                while not time.sleep(0.5):
+                    with lock:
+                        feed.sendall(bytes(200_000))
+
+        lock = threading.Lock()
+        threading.Thread(target=publish, daemon=True).start()
+        while True:
+            message = host.receive()
+            with lock:
+                message.reply(None)
+
+    settings = {"properties": (), "liveness": (Available(within=5),), "clients_under_test": True, "faults": faults.pauses(hosts=["reader"])}
+    scenario = with_host(writer, hosts={"db": writer, "reader": reader}, **settings)
+    schedule = Schedule("test", 1, (PUT, Inject(0.2, faults.Pause("reader", duration=1000))), keeps_fault=True)
+    lines = explain_failure(run(schedule, scenario), scenario).lines("Timeline")
+    assert "db  waits at `feed.sendall(bytes(200_000))`" in lines[-1]
+
+
+def test_a_normal_disconnect_and_the_warnings_of_a_start_have_no_row():
+    async def noisy(host):
+        logging.getLogger("old").warning("the option x has no effect")
+        while True:
+            message = await host.receive()
+            message.reply(None)
+            if host.incarnation > 1:
+                try:
+                    pickle.loads(b"")
+                except EOFError:
+                    continue
+
+    text = report(with_host(noisy), PUT, Inject(1.0, faults.Kill("db", duration=0.1)), Call(1.5, "c1", "get", {"key": "k1"}), GET)
+    assert "EOFError" not in text
+    assert "no effect" not in text

@@ -15,9 +15,11 @@ from msgspec.structs import replace
 
 from killpoint import Failed, Scenario, faults, operation
 from killpoint.explore.explain.failure import explain_failure
+from killpoint.report.failures.actions import add_actions
 from killpoint.report.failures.fitting import fit_stacks
 from killpoint.report.failures.places import fit_places
-from killpoint.report.failures.timeline import build_timeline, fit_timeline
+from killpoint.report.failures.story import Story
+from killpoint.report.failures.timeline import fit_timeline
 from killpoint.run.views import Timeline
 from killpoint.sim.base.error_replies import ErrorReply
 from killpoint.sim.base.frames import list_stack
@@ -103,7 +105,7 @@ def test_a_fault_is_shown_whole():
     record = run(Schedule(scenario="test", seed=1, actions=ACTIONS), Shop)
     detail = " ".join(f"word{number}" for number in range(40))
     record = replace(record, strikes=(replace(record.strikes[0], detail=detail),))
-    assert detail in " ".join(" ".join(fit_timeline(build_timeline(record, None), 0)).split())
+    assert detail in " ".join(" ".join(fit_timeline(add_actions(record, Story()), 0)).split())
 
 
 def test_a_stack_keeps_the_callers_inside_a_library():
@@ -152,7 +154,7 @@ def test_a_stuck_client_is_shown_also_on_the_page():
     assert ".order" in "".join(fit_places(found.story, 13))  # it lacks the release
     assert any(place.function.endswith(".borrow") for place in found.story.places)
     page = Timeline(found.record, explain=lambda: found, file=Path("<i>.json")).html()
-    assert "borrow  test_next_steps.py" in page
+    assert "Waiting at test_next_steps.py" in page
     assert "&lt;i&gt;.json" in page
 
 
@@ -186,7 +188,7 @@ def test_a_leak_is_shown_where_the_first_fault_caused_it():
             await pool.use(client)
 
     found = explain(Leaking, (*ACTIONS[:2], Call(0.31, "c1", "order", {})))
-    assert "    Pool.use  " in "".join(fit_places(found.story, 13))
+    assert " Pool.use on c1:" in "".join(fit_places(found.story, 13))
     assert "Pool.borrow" in [place.function for place in found.story.places]
     assert {type(line) for line in found.record.failure.evidence.lines} == {str}
 
@@ -229,7 +231,7 @@ def test_a_leak_in_an_async_context_manager_is_shown(has_task, cancels):
     late = [Inject(0.0, faults.Cancellation(awaits=50))] * cancels
     found = explain(Leaking, (*late, *ACTIONS[:2], Call(0.31, "c1", "order", {})))
     assert {"ScopedPool.take", "ScopedPool.lend"} <= {frame.function for frame in found.record.failure.evidence.frames}
-    assert "    ScopedPool.lend  " in "".join(fit_places(found.story, 13))
+    assert " ScopedPool.lend on c1:" in "".join(fit_places(found.story, 13))
     assert "ScopedPool.take" in [place.function for place in found.story.places]
 
 

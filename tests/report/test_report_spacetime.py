@@ -143,7 +143,7 @@ def test_run_text_is_escaped() -> None:
     assert page.count("</script") == 2
     assert "\x00" not in page
     page.encode("utf-8")
-    for start, end in (("<header", "</header>"), ('<section class="card', "</section>"), ('<div class="heads', "</div>")):
+    for start, end in (("<header", "</header>"), ('<div class="heads', "</div>")):
         fragment(page, start, end)
     assert any("alert(\t)" in text for text in table(page).texts)
 
@@ -301,12 +301,12 @@ def test_evidence_is_numbered_in_the_diagram_and_the_text() -> None:
     assert sorted(blamed) == sorted(failure.evidence.operations)
     assert TRACE[data.violation].detail["operation"] == failure.evidence.operations[-1]
     assert data.violation == data.evidence[-1][0]
-    for start, end in (("<header", "</header>"), ('<section class="card', "</section>")):
-        rows = [row for row in fragment(PAGE, start, end).iter("li") if row.get("data-event")]
-        assert [int(row.get("data-event", "")) for row in rows] == [TRACE[place].index for place, _ in data.evidence]
-        assert [row[0].text for row in rows] == ["1", "2", "3"]
-        assert rows[-1][0].get("class") == "number last"
-        assert f"issue{RECORD.history.operation(blamed[-1]).argument}" in told(rows[-1])
+    rows = [row for row in fragment(PAGE, "<header", "</header>").iter("li") if row.get("data-event")]
+    assert [int(row.get("data-event", "")) for row in rows] == [TRACE[place].index for place, _ in data.evidence]
+    assert [row[0].text for row in rows] == ["1", "2", "3"]
+    assert rows[-1][0].get("class") == "number last"
+    assert f"issue{RECORD.history.operation(blamed[-1]).argument}" in told(rows[-1])
+    assert PAGE.count('class="reason invalid"') == 1
 
 
 @pytest.mark.parametrize(
@@ -343,7 +343,6 @@ def test_a_valid_run_and_an_empty_trace_have_pictures_too() -> None:
     assert "<title>a quiet run</title>" in page
     assert 'class="badge valid"' in page
     assert 'data-key="v"' not in page
-    assert 'class="card' not in page
     assert table(spacetime_html(msgspec.structs.replace(RECORD, trace=()))).count == 0
 
 

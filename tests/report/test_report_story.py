@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import re
 
 import networkx as nx
 import pytest
@@ -12,8 +13,9 @@ from killpoint import Call, Client, Host, Inject, Run, Scenario, Schedule, fault
 from killpoint.explore.explain.failure import explain_failure
 from killpoint.properties import Linearizable, Register
 from killpoint.report.failures.statements import StatementReport, StatementRow
-from killpoint.report.failures.story import SourceLine, Story, StoryRow, story_lines
-from killpoint.report.failures.story_html import story_html
+from killpoint.report.failures.story import SourceLine, Story, StoryRow
+from killpoint.report.failures.timeline import story_lines
+from killpoint.report.failures.timeline_html import failure_html
 from killpoint.sim.session import run
 
 NODES = ("n1", "n2")
@@ -83,12 +85,11 @@ def test_the_report_json_the_page_and_the_notebook_have_the_same_story(failed):
     text = "\n".join(story_lines(explained.story))
     assert "partition" in text
     assert "copy" in text
-    assert "kill" not in text, "it came after the read"
     assert text in "\n".join(report.lines("Schedule"))
     assert text in str(explained)
     assert report.to_dict()["story"] == explained.story
-    assert story_html(explained.story) in failed.timeline().html()
-    assert story_html(explained.story) in explained._repr_html_()
+    assert failure_html(explained.story) in failed.timeline().html()
+    assert failure_html(explained.story) in explained._repr_html_()
     assert 0 < failed.timeline(0.3).html().count(' data-row="') < failed.timeline().html().count(' data-row="')
 
 
@@ -115,7 +116,7 @@ def test_the_debugger_stops_at_every_row_without_changing_the_run(failed, monkey
         monkeypatch.setattr("sys.stdin", io.StringIO("continue\n"))
         assert failed.debug(row=number).digest == failed.digest
         shown = capsys.readouterr().out
-        assert f"at {row.time:.6f} s" in shown
+        assert f"at {row.time:.6f} s" in shown or "not injected" in row.text
         if row.stack:
             assert f".py({row.stack[0].line})" in shown
 
@@ -133,18 +134,26 @@ def test_a_row_that_does_not_exist_is_refused(failed, row):
         failed.debug(row=row)
 
 
-@pytest.mark.parametrize("others", [(), (StatementRow("skipped", 0.0, "", "", "..."),)])
-def test_a_statement_of_the_story_and_the_table_is_printed_once(others):
-    story = Story((StoryRow(0.0, 0, "web", "statement", text="to db: COMMIT", is_statement=True),))
+@pytest.mark.parametrize(("others", "count"), [((), 2), ((StatementRow("skipped", 0.0, "", "", "..."),), 1)])
+def test_a_table_of_statements_follows_the_timeline_unless_it_is_reduced_to_its_rows(others, count):
+    story = Story((StoryRow(0.0, 0, "web", "statement", "COMMIT", ("db",), is_statement=True),))
     table = StatementReport(("db",), (StatementRow("statement", 0.0, "web", "db", "COMMIT"), *others))
-    assert "".join(story_lines(story, table)).count("COMMIT") == 1
+    assert "".join(story_lines(story, table)).count("COMMIT") == count
+
+
+@pytest.mark.medium
+def test_the_long_form_has_every_row_of_the_short_form(failed, monkeypatch):
+    monkeypatch.delenv("KILLPOINT_VERBOSE")
+    report = explain_failure(failed.record, Lossy)
+    short, full = (re.findall(r"\d\.\d{3} s +\w+(?: > \w+)? ", "\n".join(report.lines("Timeline", verbose=each))) for each in (False, True))
+    assert {" ".join(row.split()) for row in short} < {" ".join(row.split()) for row in full}
 
 
 def test_the_texts_of_a_row_stay_text():
     text = '"><i>\x1b\n'
-    story = Story((StoryRow(0.0, 0, text, text, text, text, (SourceLine(text, 1, text),)),), notes=(text,))
+    story = Story((StoryRow(0.0, 0, text, text, text, (text,), text, sources=(SourceLine(text, 1, text),), reaction=text),), notes=(text,))
     assert all(line.isprintable() for line in story_lines(story))
-    assert "<i>" not in story_html(story)
+    assert "<i>" not in failure_html(story)
 
 
 @pytest.mark.smoke
@@ -153,8 +162,8 @@ def test_the_texts_of_a_row_stay_text():
 def test_a_click_or_a_key_goes_to_the_moment_of_a_row(failed, tmp_path):
     number = find_row(failed, "n1", "value")
     script = f"""
-        const story = document.querySelector(".story-rows:not(.timeline)");
-        story.open = true;
+        const story = document.querySelector(".story-rows");
+        story.querySelector("label")?.click();
         story.querySelectorAll("[data-row] > summary")[{number - 1}].click();
         const clicked = text(".panel .when");
         press("R");
@@ -218,17 +227,4 @@ def test_lost_writes_and_disk_errors_are_always_listed(fault: faults.Fault, told
     at = 0.19 if isinstance(fault, faults.DiskFull) else 0.25
     actions = sorted((Inject(at, fault), Call(0.2, "c1", "write", {"value": 1}), Call(0.4, "c1", "read")), key=lambda action: action.at)
     record = run(Schedule("forgets", seed=1, actions=tuple(actions)), Forgets, trace=True)
-    assert any(told in row.text for row in Run(record, Forgets).explain().story.rows)
-
-
-@pytest.mark.parametrize(
-    ("text", "shown"),
-    [
-        ("misses n1's film (cut) (cut)", "misses n1's film (cut) (partitioned)"),
-        ("misses n1's vote (dead)", "misses n1's vote (host down)"),
-        ("receives n1's film (cut)", "receives n1's film (cut)"),
-    ],
-)
-def test_only_the_reason_for_a_loss_is_shown_in_plain_words(text: str, shown: str) -> None:
-    row = StoryRow(0.1, 0, "n2", "message", text=text)
-    assert row.summarize() == row.describe() == shown
+    assert any(told in row.describe() for row in Run(record, Forgets).explain().story.rows)

@@ -12,8 +12,8 @@ from msgspec.structs import replace
 from killpoint import Cluster, Host, Scenario
 from killpoint.properties import Converges
 from killpoint.report.diagrams.spacetime import spacetime_html
-from killpoint.report.failures.story import SourceLine, Story, StoryRow, TimelineRow
-from killpoint.report.failures.story_html import story_html
+from killpoint.report.failures.story import SourceLine, Story, StoryRow
+from killpoint.report.failures.timeline_html import failure_html
 
 
 async def node(host: Host) -> None:
@@ -36,16 +36,16 @@ def page() -> str:
     record = Cluster(Views, check=False).finish().record
     stack = (SourceLine(__file__, node.__code__.co_firstlineno + 2, "node"),)
     events = [event for event in record.trace if event.kind == "observe"]
-    rows = [TimelineRow(event.time, event.index, event.host, "role", "reports", sources=stack) for event in events]
+    rows = [StoryRow(event.time, event.index, event.host, "role", "reports", sources=stack) for event in events]
     steps = [replace(row, rank=100 if place % 2 else 1) for place, row in enumerate(rows)]
-    return spacetime_html(record, story=Story(steps=tuple(steps)))
+    return spacetime_html(record, story=Story(tuple(steps)))
 
 
 def quote(folder, source: str, *lines: int) -> str:
     file = folder / "app.py"
     file.write_text(source)
     stack = tuple(SourceLine(str(file), line, "serve") for line in lines)
-    return story_html(Story((StoryRow(0.0, 0, "n1", "change", text="x 0 -> 1", stack=stack),)))
+    return failure_html(Story((StoryRow(0.0, 0, "n1", "change", text="x 0 -> 1", sources=stack[:1], stack=stack),)))
 
 
 def test_a_row_quotes_its_line_in_context_and_the_lines_of_its_callers(tmp_path):
@@ -107,27 +107,12 @@ def test_a_row_unfolds_and_shows_its_moment_and_the_keys_skip_hidden_rows(page, 
 @needs_browser
 def test_25_hosts_fit_and_their_evidence_does_not_cover_the_diagram(page, tmp_path):
     script = """
-        const names = [".card", ".scroll", ".over .on", ".heads span:last-child"];
-        const [card, area, violation, lane] = names.map((name) => document.querySelector(name).getBoundingClientRect().toJSON());
-        return { card, area, violation, lane, window: innerHeight };
+        const names = [".scroll", ".over .on", ".heads span:last-child"];
+        const [area, violation, lane] = names.map((name) => document.querySelector(name).getBoundingClientRect().toJSON());
+        return { area, violation, lane, window: innerHeight };
     """
     found = asked(page, script, tmp_path)
-    card, area = found["card"], found["area"]
+    area = found["area"]
     assert area["height"] > found["window"] / 2
-    assert card["height"] <= area["height"] / 4
-    assert area["top"] < found["violation"]["top"] < card["top"] < card["bottom"] <= area["bottom"]
+    assert area["top"] < found["violation"]["top"] < area["bottom"]
     assert found["lane"]["right"] <= area["right"]
-
-
-@pytest.mark.smoke
-@pytest.mark.slow
-@needs_browser
-def test_the_card_is_below_the_violation_if_the_page_gets_its_layout_late(page, tmp_path):
-    late = page.replace("<body>", '<body style="display: none">', 1).replace(
-        "</script></body>", ";document.body.style = ''</script></body>"
-    )
-    script = """
-        const [card, line] = [".card", "path.violation"].map((name) => document.querySelector(name).getBoundingClientRect());
-        return { gap: card.top - line.bottom };
-    """
-    assert asked(late, script, tmp_path)["gap"] >= 10

@@ -93,17 +93,14 @@ def test_a_schedule_shows_the_effect_of_every_fault_and_override() -> None:
     assert text.schedule_lines(SCHEDULE, STRIKES) == [
         "    0.100 s  c1 write 3",
         "    0.204 s  drop n1 -> n2",
+        ("    0.250 s  partition leader from all other hosts of the system  for 1.0 s                   injected on n1, phase idle"),
         (
-            "    0.250 s  partition leader from all other hosts of the system  for 1.0 s                                "
-            "injected on n1, phase idle"
-        ),
-        (
-            "    0.300 s  power-loss n2, keeps the first 3 unsynced changes    when n2 reaches disk:fsync the 3rd time  "
+            "    0.300 s  power-loss n2, keeps the first 3 unsynced changes    just before n2's 3rd fsync  "
             "never injected: its injection point was not reached before the faults ended"
         ),
         "    0.350 s  delay by 0.02 s and duplicate after 0.5 s n1 -> n3 (2nd sent at that time)",
         (
-            "    0.400 s  kill n3                                              for 0.25 s                               "
+            "    0.400 s  kill n3                                              for 0.25 s                  "
             "did nothing: over budget, a quorum-safe run may not impair this many hosts"
         ),
         "    0.450 s  c2 read",

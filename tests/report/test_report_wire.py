@@ -253,7 +253,7 @@ def test_an_empty_read_of_the_violations_key_is_not_taken_for_a_poll():
         wire.ask("web", command("GET", f"seat:{seat}"), b"_\r\n")
     wire.values = (17,)
     wire.fail("seat 17 is sold twice", "c1", None, len(wire.events))
-    assert [text for _, text, _ in wire.rows(10) if text.startswith("GET")] == ["GET seat:17", "GET seat:17"]
+    assert [row.text for row in wire.report(10).rows if row.mark == "related"] == ["GET seat:17", "GET seat:17"]
 
 
 @pytest.mark.medium
@@ -270,8 +270,8 @@ def test_idle_transactions_and_heartbeats_make_room_for_the_statements_on_the_ta
     wire.ask("c1", "SELECT * FROM mails", done("SELECT 0", b"I"))
     wire.fail("an acknowledged item is lost", "c1", (), since)
     verbs = [text.split()[0] for client, text, _ in wire.rows(30) if client]
-    assert verbs[-2:] == ["DELETE", "SELECT"]
-    assert len(verbs) <= 4
+    assert (verbs.count("DELETE"), verbs[-1]) == (1, "SELECT")
+    assert len(verbs) <= 8
 
 
 def test_writes_whose_result_is_zero_are_not_polls():
@@ -373,9 +373,10 @@ def test_the_table_opens_at_the_fault_and_the_diagram_at_the_violation(tmp_path)
         };
         const label = [...document.querySelectorAll(".diagram text")].find((each) => each.textContent === "kill db");
         const row = document.querySelector("[data-mark=fault]");
-        return { table: shows(".rows", row), diagram: shows(".scroll", label), card: shows(".scroll", document.querySelector(".card")) };
+        const violation = shows(".scroll", document.querySelector("path.violation"));
+        return { table: shows(".rows", row), diagram: shows(".scroll", label), violation };
     """
-    assert asked(page, script, tmp_path) == {"table": True, "diagram": False, "card": True}
+    assert asked(page, script, tmp_path) == {"table": True, "diagram": False, "violation": True}
 
 
 @pytest.mark.parametrize("place", range(9))
@@ -390,14 +391,6 @@ def test_a_shortened_statement_shows_the_value_of_the_violation(place):
     assert "'v16'" in row.text
     assert row.text.endswith("WHERE id = 1")
     assert row.mark == "related"
-
-
-def test_a_shortened_http_request_shows_the_value_of_the_violation():
-    wire, data = Wire("http"), b"POST /add HTTP/1.1\r\n\r\n" + b"a=b&" * 20 + b"name=v16" + b"&c=d" * 20
-    wire.emit("send", "a", to="web", segment=TracedSegment("data", 1, 80, 0, len(data), data))
-    (request,) = read_http_requests(wire.events)
-    assert "v16" not in request.describe()
-    assert "name=v16" in request.describe(["v16"])
 
 
 @pytest.mark.parametrize(

@@ -15,8 +15,8 @@ from wire_traces import Wire, command, done
 from killpoint import Call, Scenario, Schedule, operation, unique
 from killpoint.explore.explain.items import Items
 from killpoint.explore.explain.story import build_story
-from killpoint.explore.explain.story.selection import Context
-from killpoint.explore.explain.story.statements import propose_statements
+from killpoint.explore.explain.story.context import Context
+from killpoint.explore.explain.story.timeline import choose_steps
 from killpoint.properties import NoDuplicates
 from killpoint.report.wire import follow_value, list_entries
 from killpoint.report.wire.exchanges import Exchange
@@ -71,10 +71,10 @@ def test_the_last_write_of_a_lost_item_ranks_first():
     wire = Wire("redis")
     for verb in "SADD", "SREM", "SADD", "RPUSH", "SREM", "SISMEMBER":
         wire.ask("a", command(verb, "due", "job-1"), b":1\r\n")
-    record = SimpleNamespace(trace=wire.events, failure=None, history=SimpleNamespace(operations=[]), strikes=())
+    record = SimpleNamespace(trace=wire.events, failure=None, history=SimpleNamespace(operations=[]), strikes=(), logs=())
     context = Context(record, wire.events, frozenset(), Items(("job-1",), lost=("job-1",)), None)
-    candidates = list(propose_statements(context))
-    assert max(candidates, key=lambda candidate: sum(candidate.topics.values())) is candidates[-2]
+    steps = choose_steps(context, None, is_complete=False)
+    assert [row.text for row in steps if row.rank == 1] == ["SREM due job-1"]
 
 
 def serve(_host):
@@ -102,7 +102,7 @@ class Retries(Scenario):
 @pytest.mark.medium
 def test_both_attempts_of_a_request_are_in_the_story():
     record = run(Schedule("retries", 1, (Call(0.1, "c1", "add", {"item": 7}),)), Retries)
-    assert [row.text for row in build_story(record, Retries).rows if row.kind == "request"] == [
-        "sends web POST /7, and gets no response",
-        "sends web POST /7 again (attempt 2) -> 200 OK [7, 7]",
+    assert [row.summarize() for row in build_story(record, Retries).rows if row.kind == "request"] == [
+        "to web: POST /7 no answer yet",
+        "to web: POST /7 (attempt 2) -> 200 OK  [7, 7]",
     ]

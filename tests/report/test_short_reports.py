@@ -16,8 +16,8 @@ from killpoint.properties import Converges, Linearizable, Refusal, Register, Spe
 from killpoint.properties.consistency import SessionGuarantee
 from killpoint.report.failures.fitting import WIDTH, fit_lines, wrap_line
 from killpoint.report.failures.sections import fit_violation
-from killpoint.report.failures.story import SourceLine, TimelineRow
-from killpoint.report.failures.timeline import FailureTimeline, fit_timeline
+from killpoint.report.failures.story import SourceLine, Story, StoryRow
+from killpoint.report.failures.timeline import fit_timeline
 from killpoint.report.formatting import clean, clean_rows
 from killpoint.sim import codec
 from killpoint.sim.faults import Kill
@@ -76,8 +76,8 @@ def test_a_replay_is_short_and_v_has_the_rest(tmp_path, capsys):
     full = capsys.readouterr().out
     assert len(short.splitlines()) <= 40 < len(full.splitlines())
     assert max(len(line) for line in short.splitlines() if not line.startswith("Ask:")) <= WIDTH
-    assert "Story, from" in full
-    assert "Story, from" not in short
+    assert "Timeline, from" in full
+    assert "Timeline, from" not in short
     assert "value None -> 1014  [forget]" in short
     assert "14.600 s    db  restarts" in short
     assert "more actions (-v shows all)" in short
@@ -136,12 +136,12 @@ def test_hosts_that_do_the_same_share_a_row():
         await trio.sleep_forever()
 
     rows = explain_programs({f"n{number}": node for number in range(1, 10)}, Converges("view")).story.rows
-    assert [len(row.others) for row in rows if "together" in row.text] == [7]
-    assert [row.name_hosts() for row in rows if "alone" in row.text] == ["n3"]
+    assert [len(row.others) for row in rows if "together" in row.text] == [6, 0], "the marked row stays apart"
+    assert [row.host for row in rows if "alone" in row.text] == ["n3"]
 
 
 @pytest.mark.medium
-def test_a_key_that_is_deleted_and_set_again_is_an_overwrite():
+def test_the_changes_before_a_crash_are_in_their_order():
     data = {}
 
     async def store(_host):
@@ -154,8 +154,7 @@ def test_a_key_that_is_deleted_and_set_again_is_an_overwrite():
         raise ValueError
 
     text = "\n".join(row.summarize() for row in explain_programs({"a": store}).story.rows)
-    assert "data['key'] = 'old'" in text
-    assert "loses" not in text
+    assert "data loses {'key': 'new'}\ndata['key'] = 'old'\ncrashes" in text
 
 
 @pytest.mark.medium
@@ -176,8 +175,8 @@ def test_an_exception_has_its_own_frame_instead_of_a_traceback():
 
 @pytest.mark.parametrize("text", ["x" * 300, "word " * 60, "word " * 15, "\x1b[2J\n" * 40])
 def test_a_long_row_keeps_its_source_line(text):
-    row = TimelineRow(1.0, 1, "n1", "change", text, sources=(SourceLine("/src/log.py", 7, "append"),))
-    lines = fit_timeline(FailureTimeline((row,)), 3)
+    row = StoryRow(1.0, 1, "n1", "change", text, sources=(SourceLine("/src/log.py", 7, "append"),))
+    lines = fit_timeline(Story((row,)), 3)
     assert len(lines) <= 3
     assert all(len(line) <= WIDTH and line.isprintable() for line in lines)
     assert "[log.py:7" in lines[-1]

@@ -4,9 +4,10 @@ import struct
 from types import SimpleNamespace
 
 from killpoint.explore.explain.items import Items
-from killpoint.explore.explain.story.selection import Context, select_rows
-from killpoint.explore.explain.story.statements import list_shown_values, propose_statements
-from killpoint.properties.verdict import Evidence, Status, Verdict
+from killpoint.explore.explain.story.context import Context
+from killpoint.explore.explain.story.statements import list_shown_values
+from killpoint.explore.explain.story.timeline import choose_steps
+from killpoint.properties.verdict import Evidence, FailedVerdict, Status
 from killpoint.report.failures.story import Story
 from killpoint.report.wire import build_statement_report, label_server_traffic
 from killpoint.sim.recording.trace import ServerSegment, TraceEvent
@@ -84,17 +85,19 @@ class Wire:
 
     def fail(self, reason, client, result, since):
         """Blame an operation that began at the event `since`, and ends now."""
-        operation = SimpleNamespace(id=0, process=client, invoked=since, completed=len(self.events), argument=None, result=result)
-        self.failure = Verdict("It", Status.INVALID, reason, Evidence("kind", operations=(0,)))
+        operation = SimpleNamespace(
+            id=0, function="read", process=client, invoked=since, completed=len(self.events), argument=None, result=result
+        )
+        self.failure = FailedVerdict("It", Status.INVALID, reason, Evidence("kind", operations=(0,)))
         self.history = SimpleNamespace(operations=[operation])
 
     def report(self, limit=None):
-        record = SimpleNamespace(trace=self.events, failure=self.failure, history=self.history, strikes=())
+        record = SimpleNamespace(trace=self.events, failure=self.failure, history=self.history, strikes=(), logs=())
         if self.failure is None:
             return build_statement_report(record, limit)
         named = frozenset(call.completed for call in self.history.operations)
         context = Context(record, self.events, named, Items(self.values), None)
-        rows = select_rows(list(propose_statements(context)), limit)
+        rows = sorted(choose_steps(context, None, is_complete=False), key=lambda row: row.rank)[:limit]
         return build_statement_report(record, limit, Story(tuple(rows), values=list_shown_values(context)))
 
     def rows(self, limit=None):

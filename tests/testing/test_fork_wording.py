@@ -49,8 +49,8 @@ def test_a_story_shows_the_copy_and_the_restore_around_the_calls_between_them(cl
     cluster.advance(1.0)
     with pytest.raises(PropertyFailedError) as failed:
         cluster.call("take")
-    story = str(failed.value).partition("Story")[2]
-    assert re.search(r"0\.100 s .*the disk is copied.*calls take.*0\.600 s .*restarts with its disk of 0\.100 s", story, re.DOTALL)
+    story = str(failed.value).partition("Timeline, from")[2]
+    assert re.search(r"0\.100 s .*disk-rollback.*take\(\).*0\.600 s .*gets back its disk of 0\.100 s", story, re.DOTALL)
 
 
 @pytest.mark.parametrize("fault", [faults.Twin("desk", ("c1",), duration=1.0), faults.DiskRollback("desk", duration=1.0)])

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from pathlib import Path
 
 from msgspec.structs import replace
 
-from ...properties.history import Incident, Operation
+from ...properties.history import Complete, Incident, Operation
 from ...properties.verdict import Verdict
 from ...sim.base.frame_lines import replace_lines
-from ...sim.base.frames import is_installed
+from ...sim.base.frames import is_installed, name_source
 from ...sim.engines.stacks import TaskStack, running_stack, task_stacks
 from ...sim.machine import ProcessHostEngine
 from ...sim.record import Record
@@ -23,7 +22,7 @@ from ...sim.workload.stuck import is_answered
 from ...sim.world import World
 from .recording import observe_run
 
-__all__ = ["annotate_run", "find_hung_call"]
+__all__ = ["annotate_run", "find_end", "find_hung_call"]
 
 _KILLS = ("kill", "power-loss")
 
@@ -56,9 +55,15 @@ def annotate_run(record: Record, scenario: type[Scenario]) -> Record:
 
 
 def find_hung_call(record: Record) -> Operation | None:
-    """Return the first call that a verdict blames for making no progress, unless it ended at once."""
+    """Return the first call that a verdict blames for making no progress or getting no service, unless it ended at once."""
     calls = (call for verdict in record.verdicts for call in record.history.operations if _blames(verdict, call))
     return next((call for call in calls if call.completed_at != call.invoked_at), None)
+
+
+def find_end(record: Record, call: Operation) -> int:
+    """Return the event at which a call ended with any outcome, or the number of the run's events if it did not."""
+    ends = (event.index for event in record.history if isinstance(event, Complete) and event.operation == call.id)
+    return next(ends, record.statistics.events)
 
 
 def _add_call_stack(verdict: Verdict, call: Operation, stack: list[str]) -> Verdict:
@@ -83,7 +88,10 @@ def _add_error_reply(verdict: Verdict, record: Record) -> Verdict:
 
 def _blames(verdict: Verdict, call: Operation) -> bool:
     evidence = verdict.evidence
-    return evidence is not None and call.id in evidence.operations[:1] and evidence.category in ("no-progress", "in-flight")
+    if evidence is None or call.id not in evidence.operations[:1]:
+        return False
+    is_unserved = evidence.category == "stall" and verdict.name != "NoHang"  # a hang already has the stacks of its probes
+    return is_unserved or evidence.category in ("no-progress", "in-flight")
 
 
 class _StackObserver(Observer):
@@ -138,4 +146,4 @@ def _locate(stacks: list[TaskStack]) -> tuple[str, ...]:
     own = [[entry for entry in stack.entries if not is_installed(entry.frame.f_code.co_filename)] for stack in stacks]
     innermost = [entries[-1] for entries in own if entries] or [stack.entries[-1] for stack in stacks]
     places = ((entry.frame.f_code, entry.line) for entry in innermost)
-    return tuple(dict.fromkeys(f"{Path(code.co_filename).name}:{line} in {code.co_name}" for code, line in places))
+    return tuple(dict.fromkeys(f"{name_source(code.co_filename)}:{line} in {code.co_name}" for code, line in places))

@@ -31,7 +31,7 @@ LIMIT = 10.0
 CRASHES, LOST, FILES = 3, 4, 6
 """The most crashes in a report, and the most lost calls and files for each.  A shrunk schedule rarely has more."""
 
-_SQLITE_FIX = "SQLite makes this call; run `PRAGMA synchronous = EXTRA`, and use a journal mode other than OFF or MEMORY"
+_SQLITE_FACT = "SQLite makes this call, as `PRAGMA synchronous` and `PRAGMA journal_mode` direct.  It syncs most with `synchronous = EXTRA`"
 
 
 def has_crashed_disk(record: Record) -> bool:
@@ -61,7 +61,7 @@ def explain_crashes(record: Record, scenario: type[Scenario], stop: Callable[[],
         limit = TimeLimit.by_default(LIMIT, scenario)
         found, note = _suggest(observer.crashes, CrashTrials(record, scenario, observer.crashes, lambda: stop() or limit.is_reached()))
     in_sqlite = {each.call.source or each.node for crash in observer.crashes for each in crash.operations if each.by_sqlite}
-    found = {replace(each, fix=_SQLITE_FIX) if (each.source or node) in in_sqlite else each: node for each, node in found.items()}
+    found = {replace(each, fix="", fact=_SQLITE_FACT) if (each.source or node) in in_sqlite else each: node for each, node in found.items()}
     blamed = {suggestion.host for suggestion in found}
     crashes = [crash for crash in observer.crashes if crash.interrupted or crash.written != crash.left or crash.host in blamed]
     if not crashes:
@@ -102,6 +102,7 @@ def _describe_site(crash: ObservedCrash, blamed: Sequence[Node]) -> CrashSite:
         more_lost=len(lost) - len(listed),
         files=tuple(files[:FILES]),
         more_files=len(files[FILES:]),
+        was_idle=any(output.position > last.index for last in crash.operations[-1:] for output in crash.outputs[-1:]),
     )
 
 

@@ -15,6 +15,7 @@ import msgspec
 
 from ...properties.graph_check import GraphCheck
 from ...report.cell_commands import translate_commands
+from ...report.failures.actions import add_actions, add_damage
 from ...report.failures.crash_report import CrashReport, crash_report_lines, suggestion_lines
 from ...report.failures.exceptions import assertion_lines, exception_lines
 from ...report.failures.fitting import abridge_line, fit_lines, wrap_line
@@ -25,8 +26,8 @@ from ...report.failures.redelivery import Redelivery, redelivery_lines
 from ...report.failures.sections import fit_races, fit_violation
 from ...report.failures.shared_state import SharedStateCause, shared_cause_lines
 from ...report.failures.statements import StatementReport
-from ...report.failures.story import Story, fact_lines, story_lines
-from ...report.failures.timeline import build_timeline, fit_timeline
+from ...report.failures.story import Story, fact_lines
+from ...report.failures.timeline import fit_timeline, story_lines
 from ...report.formatting import clean
 from ...report.run_secrets import note_run_secrets
 from ...report.text import failing_lines, output_lines, run_lines
@@ -102,7 +103,7 @@ class FailureReport(msgspec.Struct, frozen=True):
         Args:
             heading: Introduces the schedule.  None leaves it out of the long form, for a caller that has shown it.
             evidence: False leaves the evidence out, for a caller that shows the program's own exception.
-            verbose: True gives the long form, which has the schedule, the request trees and the story in place of the timeline.
+            verbose: True gives the long form, which has the schedule, and a timeline with more rows.
         """
         record = self.record
         if self.is_short(verbose=verbose):
@@ -128,7 +129,7 @@ class FailureReport(msgspec.Struct, frozen=True):
         """Return the short report."""
         # A race's lines already show what its host did, and the exception of a failed start is its whole explanation.
         story = None if self.failed_start or self._repeats_story() else self.story
-        timeline = build_timeline(self.record, story, self.crash_report)
+        timeline = add_damage(story or add_actions(self.record, Story()), self.crash_report)
         sections = self._list_sections(timeline.list_calls())
         if not evidence:
             del sections["violation"]
@@ -193,7 +194,7 @@ class FailureReport(msgspec.Struct, frozen=True):
         """Return True if the whole story is a race within one host, which the interleaving shows line by line."""
         if self.story is None or self.race_report is None or not self.race_report.interleavings:
             return False
-        return len({row.host for row in self.story.rows}) == 1
+        return len({row.host for row in self.story.rows} - {""}) <= 1
 
     def list_remarks(self) -> list[str]:
         """Return the last lines of the report, which a page shows as they are."""

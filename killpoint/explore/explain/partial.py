@@ -98,12 +98,15 @@ def _make_suggestion(crash: ObservedCrash, path: str, update: Sequence[ObservedD
     writes = [operation for operation in (*update, *upcoming) if operation.name != "create"]
     if writes and all(each.name == "append" or (each.name == "write" and each.offset >= each.length and first.length) for each in writes):
         source = writes[0].call.source
-        problem = (
-            f"the append to {path}{place_text(source)} is not atomic, and the crash left {'a torn record' if left else 'an empty file'}"
-        )
-        fix = "give each record a length and a checksum, and let recovery drop an incomplete or missing last record"
-        return Suggestion("torn-append", crash.host, path, source, problem, fix)
+        tail = bytes(left[first.length :])
+        remains = "a torn record" if any(tail) or not tail else "zeros in place of the record"
+        problem = f"the append to {path}{place_text(source)} is not atomic, and the crash left {remains if left else 'an empty file'}"
+        # No run can show why the recovery accepts that record.  It may lack a checksum, or take zeros for a valid one.
+        return Suggestion("torn-append", crash.host, path, source, problem, "", f"The run passes if {path} does not have that record")
     how = "created under its final name" if first.creates else "truncated in place" if first.name == "truncate" else "overwritten in place"
     problem = f"{path} is {how}{place_text(first.call.source)}, and the crash left it {'half-written' if left else 'empty'}"
+    renamed = [each.call.path.partition(" -> ")[0] for each in crash.operations if each.name == "rename"]
+    if path in renamed:  # it already is such a temporary file
+        return Suggestion("in-place", crash.host, path, first.call.source, problem, "", f"The run passes if {path} is as it was before")
     fix = f"write a temporary file, fsync it, rename it to {path}, and fsync the directory"
     return Suggestion("in-place", crash.host, path, first.call.source, problem, fix)

@@ -3,14 +3,19 @@
 A candidate is a sync after a lost operation and before something that may depend on it: a rename of the file, an output, or a later
 operation that survived.  The run must pass when the power loss keeps what the candidates would have synced.  Candidates are then removed
 while it still passes, and each remaining one must show that its dependency is real.
+
+A kill may have struck between a write and the program's own sync.  The restarted program then reads the write from the cache, and relies on
+it.  No sync after the write can prevent that, so the suggestion is a sync during recovery.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
+from typing import Literal
 
 from ...report.failures.crash_report import Suggestion, place_text
+from ...report.formatting import seconds
 from ...sim.disk import Directory, JournalEntry, Node, Pending, Unit
 from .observer import WRITES, Edit, ObservedCrash, ObservedDiskOperation, Output
 from .trials import CrashTrials
@@ -44,7 +49,9 @@ def missing_syncs(crashes: Sequence[ObservedCrash], trials: CrashTrials) -> Iter
             if rest and trials.passes(_make_edits(rest)):
                 syncs = rest
     for sync in syncs:
-        if (suggestion := _confirm(sync, _make_edits(syncs), trials)) is not None:
+        kill = _find_kill_before_sync(sync, crashes)
+        edits = _make_edits(syncs)
+        if (suggestion := _confirm(sync, edits, trials) if kill is None else _confirm_in_recovery(sync, kill, edits, trials)) is not None:
             yield suggestion, sync.operation.node
 
 
@@ -126,6 +133,39 @@ def _with_needs(pending: Pending, places: set[int]) -> set[int]:
     return places
 
 
+def _find_kill_before_sync(sync: _Sync, crashes: Sequence[ObservedCrash]) -> ObservedCrash | None:
+    """Return the kill that ended the writing process at its sync, or before anything could depend on the write."""
+    crash, operation = sync.crash, sync.operation
+    for kill in crashes:
+        if (kill.kind, kill.host) != ("kill", crash.host) or not operation.incarnation == kill.incarnation < crash.incarnation:
+            continue
+        if kill.interrupted is not None and _is_sync_of(kill.interrupted, sync.node):
+            return kill
+        is_promised = any(each.external and each.position > operation.index for each in kill.outputs)
+        if not is_promised and not any(each in kill.operations for each in (sync.rename, sync.survivor) if each is not None):
+            return kill
+    return None
+
+
+def _confirm_in_recovery(sync: _Sync, kill: ObservedCrash, edits: dict[int, Edit], trials: CrashTrials) -> Suggestion | None:
+    """Suggest a sync at the restart, if the run passes with everything that it would have saved."""
+    crash, operation = sync.crash, sync.operation
+    assert crash.pending is not None
+    last = kill.operations[-1].boundary
+    saved = {place for place, unit in enumerate(crash.pending.units) if sync.node in _find_owners(unit) and unit.source.boundary <= last}
+    keep = edits[crash.number].keep | _with_needs(crash.pending, saved)
+    if keep != edits[crash.number].keep and not trials.passes({**edits, crash.number: Edit(keep)}):
+        return None
+    path, source = operation.call.path.rpartition(" -> ")[2], operation.call.source
+    name = "creation" if operation.creates and isinstance(sync.node, Directory) else _name_operation(operation)
+    problem = (
+        f"the kill at {seconds(kill.time)} came after the {name} of {path}{place_text(source)}, before any fsync.  "
+        f"The restarted program saw that {name}, and the power loss at {seconds(crash.time)} undid it"
+    )
+    target = f"the directory that holds {path}" if isinstance(sync.node, Directory) else path
+    return Suggestion("fsync-in-recovery", crash.host, path, source, problem, f"during recovery, fsync {target} before relying on it")
+
+
 def _confirm(sync: _Sync, edits: dict[int, Edit], trials: CrashTrials) -> Suggestion | None:
     crash, operation = sync.crash, sync.operation
     assert crash.pending is not None
@@ -139,6 +179,8 @@ def _confirm(sync: _Sync, edits: dict[int, Edit], trials: CrashTrials) -> Sugges
                 f"the fsync of {path}{place_text(early[-1].call.source)} comes before {write}, and none follows before the {call.call}"
             )
         fix = f"flush and fsync {path} between {write} and the {call.call}"
+        if (late := _find_late_sync(sync)) is not None:
+            fix = f"move the fsync{place_text(late.call.source)} before the {call.call}"
         return Suggestion("fsync-before-rename", crash.host, path, call.source, problem, fix)
     if sync.output is not None:
         # The output is a promise only if the run also fails when the whole update is lost.  Otherwise a partial update is the trouble.
@@ -154,9 +196,21 @@ def _confirm(sync: _Sync, edits: dict[int, Edit], trials: CrashTrials) -> Sugges
     return None
 
 
+def _find_late_sync(sync: _Sync) -> ObservedDiskOperation | None:
+    """Return the program's own sync, if the power loss struck just before it."""
+    upcoming = sync.crash.interrupted
+    return upcoming if upcoming is not None and _is_sync_of(upcoming, sync.node) else None
+
+
 def _make_suggestion(sync: _Sync, before: str) -> Suggestion:
     operation, host = sync.operation, sync.crash.host
     path, source = operation.call.path, operation.call.source
+    if (late := _find_late_sync(sync)) is not None:
+        problem = (
+            f"the fsync{place_text(late.call.source)} for the {_name_operation(operation)} of {path}{place_text(source)} comes too late"
+        )
+        kind: Literal["fsync-directory", "fsync-file"] = "fsync-directory" if isinstance(sync.node, Directory) else "fsync-file"
+        return Suggestion(kind, host, path, source, problem, f"finish that fsync {before}")
     if isinstance(sync.node, Directory):
         folder = sync.node.path() or "."
         name = "creation" if operation.creates else _name_operation(operation)

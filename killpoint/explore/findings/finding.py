@@ -350,7 +350,7 @@ def shrink_and_save(
         begin("looking for a hash seed that repeats the failure")
         with suppress(*SAVE_ERRORS):  # the first file is intact
             finding = _fix_hash_seed(finding, scenario, name, notes, _limit_diagnosis(stop, scenario))
-    if finding.confirmation.differs:
+    if finding.confirmation.differs or (finding.report.story is not None and finding.report.story.differs):
         begin("looking for the first difference between replays")
         report = add_first_difference(finding.report, scenario, finding.record.schedule.scenario, finding.path, stop)
         finding = msgspec.structs.replace(finding, explanation=report)

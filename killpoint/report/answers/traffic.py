@@ -18,6 +18,7 @@ from ..formatting import CONNECTION_FAULTS, connection_fault_text, format_count
 from ..payloads import read_payload, strip_interim
 from ..segments import label_segment, segment_of
 from ..wire.connections import Connection, read_connections
+from ..wire.http import read_http_body
 from ..wire.text import HIDDEN
 from .rows import TrafficRow
 
@@ -277,11 +278,12 @@ def _find_common_start(first: bytes, second: bytes) -> bytes:
 
 
 def _describe_data(data: bytes) -> str:
-    text = read_payload(data).text
+    payload = read_payload(data)
+    if payload.is_cut_dump:  # the start of binary data is mostly a header, and the text inside it says more
+        return render(data)
     if not _HTTP.match(data):
-        return text
-    head, _, body = (strip_interim(data) or data).partition(b"\r\n\r\n")
-    return f"{read_payload(head).text}  {body.decode(errors='backslashreplace')}".rstrip()
+        return payload.text
+    return f"{payload.text}  {read_http_body(strip_interim(data) or data)}".rstrip()
 
 
 def _describe_exchanges(server: Connection, first: ServerSegment, size: int) -> tuple[str, bool]:

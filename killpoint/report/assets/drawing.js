@@ -14,7 +14,6 @@ const makeDrawing = (run, svg, storyEvents) => {
       return [called, view.scale >= 0.5 ? wrap(became, most, 10, 5 - called.length) : []];
     },
     hiddenTypes: new Set(), hiddenLanes: new Set(), hiddenKinds: new Set(),
-    room: 0,                                      // extra height below the violation
     axis: 60, gutter: 0, x: [], column: [], right: 0, Y: new Float64Array(run.count + 1), height: 0,
     folds: [], folded: new Uint8Array(run.count),
   };
@@ -64,7 +63,7 @@ const makeDrawing = (run, svg, storyEvents) => {
     view.right = Math.max(x - 6, view.width - 2);
   };
   // Map table heights (`from`) to screen heights (`to`), piecewise linearly.  Fold periods without notable events,
-  // shorten empty gaps, and leave room for the card below the violation.
+  // and shorten empty gaps.
   const stretches = () => {
     const from = [0], to = [0], zoom = Math.max(view.scale, 1);      // zooming in does not fold more
     let base = 0, screen = 0, last = -1, passed = Infinity, told = 0;
@@ -87,7 +86,6 @@ const makeDrawing = (run, svg, storyEvents) => {
         step(run.y[i]);
         last = i;
         if (run.strikeOf.has(i) && view.scale >= 0.04) told = Math.max(told, screen + 4 + 12 * view.tells(run.strikeOf.get(i)).flat().length);
-        if (i === run.violation) { from.push(base); to.push(screen += view.room); }
       } else if (run.y[i] > base && shown(i) && !INVISIBLE.has(run.kind[i])) passed = Math.min(passed, run.y[i]);
     }
     step(run.height);

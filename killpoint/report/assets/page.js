@@ -2,7 +2,7 @@
 (() => {
   const all = (selector) => [...document.querySelectorAll(selector)], one = (selector) => document.querySelector(selector);
   const run = readRun(JSON.parse(one("script.data").textContent)), { count, kind, lane, cause } = run;
-  const stage = one(".stage"), scroll = one(".scroll"), svg = one("svg.diagram"), over = one("g.over"), card = one(".card");
+  const stage = one(".stage"), scroll = one(".scroll"), svg = one("svg.diagram"), over = one("g.over");
   const heads = one(".heads"), map = one(".map"), frame = one(".map div"), help = one(".help"), tip = one(".tip");
   const box = one(".bar input"), found = one(".bar output"), filters = all(".filters input");
   const eventsOfRow = (row) => row.dataset.events.split(" ").map((index) => run.place.get(+index));
@@ -19,7 +19,6 @@
   const details = makeDetails(run, one(".panel"), tip, (i) => { select(i); go(i); });
   // A notebook may run this script before the frame has a layout, so no size is measured in advance.
   const clamp = (value, low, high) => Math.min(Math.max(value, low), high);
-  const CARD_SHARE = 0.25;                        // the most of the diagram's visible height that the card may take
   let currentRow = -1, selected = -1, hovered = -1, hits = [], touched = false, normal = 1;
 
   // ---- redrawing without moving the view --------------------------------------------------------------------------------
@@ -31,17 +30,10 @@
   const draw = (at) => {
     const anchor = at ?? nearest(scroll.scrollTop + scroll.clientHeight / 2), offset = view.Y[anchor] - scroll.scrollTop;
     view.width = scroll.clientWidth;
-    if (card) {                                   // measure the card first, since the layout leaves room for it
-      card.style.width = `${clamp(scroll.clientWidth - view.axis - 24, 240, 860)}px`;
-      card.classList.remove("brief");
-      card.classList.toggle("brief", card.offsetHeight > CARD_SHARE * scroll.clientHeight);
-      view.room = card.offsetHeight + 26;
-    }
     svg.classList.toggle("far", view.scale < 0.35);
     svg.classList.toggle("farther", view.scale < 0.15);
     drawing.lay();
     drawing.paint();
-    if (card) card.style.top = `${view.Y[run.violation] + heads.offsetHeight + 12}px`;
     heads.style.width = svg.style.width = `${Math.ceil(view.right)}px`;
     heads.classList.toggle("crowded", run.lanes.some(({ number, name }) => view.column[number] < wide(name.slice(0, 20), 13, true) + 6));
     for (const { number } of run.lanes) {
@@ -58,7 +50,6 @@
   const look = () => {
     const top = scroll.scrollTop, tall = scroll.scrollHeight || 1;
     drawing.show(top, top + scroll.clientHeight);
-    if (card) card.style.left = `${Math.min(scroll.scrollLeft, view.right - view.width) + view.axis + 10}px`;
     frame.style.top = (100 * top) / tall + "%";
     frame.style.height = (100 * scroll.clientHeight) / tall + "%";
     const states = run.lanes.map(() => ["", ""]); // each host's state at the top of the visible range
@@ -75,8 +66,8 @@
   };
   const widen = (wanted) => { view.spread = clamp(wanted, 0.25, 8); draw(); };
   const whole = () => {                           // the scale at which the whole run fits
-    const most = scroll.clientHeight - heads.offsetHeight - view.room;
-    return view.scale * Math.max(most / (view.height - view.room), 0.01);
+    const most = scroll.clientHeight - heads.offsetHeight;
+    return view.scale * Math.max(most / view.height, 0.01);
   };
   const go = (i, where = 0.45) => {
     const fold = view.folded[i] ? view.folds.find((each) => run.y[i] > each.from && run.y[i] < each.to) : undefined;
@@ -143,7 +134,7 @@
     return best;
   };
   const hover = (event) => {
-    const next = event.target.closest(".card, .heads") ? -1 : pick(event), changed = next !== hovered;
+    const next = event.target.closest(".heads") ? -1 : pick(event), changed = next !== hovered;
     hovered = next;
     details.whisper(hovered, event, stage.getBoundingClientRect());
     scroll.style.cursor = hovered >= 0 || event.target.closest(".fold") ? "pointer" : "";
@@ -167,7 +158,7 @@
   scroll.addEventListener("mousedown", (event) => {
     const { clientX: x, clientY: y } = event, frame = scroll.getBoundingClientRect();
     const bars = x - frame.left > scroll.clientWidth || y - frame.top > scroll.clientHeight;
-    if (event.button || bars || event.target.closest(".card")) return;
+    if (event.button || bars) return;
     drag = { x, y, left: scroll.scrollLeft + x, top: scroll.scrollTop + y, moved: false };
     scroll.classList.add("drag");
   });
@@ -347,10 +338,9 @@
     draw(first >= 0 ? first : undefined);
     normal = view.scale = clamp(whole(), 1, 1.7); // a short run may fill the window
     draw(first >= 0 ? first : undefined);
-    const below = first === run.violation ? view.room : 30;
-    if (first >= 0) scroll.scrollTop = view.Y[first] + below - scroll.clientHeight + heads.offsetHeight;
+    if (first >= 0) scroll.scrollTop = view.Y[first] + 30 - scroll.clientHeight + heads.offsetHeight;
     if (first >= 0) scroll.scrollLeft = spot(first) + 80 - scroll.clientWidth;
-    const row = one("[data-wrong]") ?? (one(".timeline") ? null : all("[data-mark=fault]").at(-1) ?? one("[data-mark=related]"));
+    const row = one("[data-wrong]") ?? (one(".story-rows") ? null : all("[data-mark=fault]").at(-1) ?? one("[data-mark=related]"));
     const pane = one(".races"), hidden = row ? row.getBoundingClientRect().bottom + 40 - pane.getBoundingClientRect().bottom : 0;
     if (hidden > 0) pane.scrollTop += hidden;      // 40 pixels leave room for the two rows that follow
     look();

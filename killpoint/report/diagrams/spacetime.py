@@ -2,7 +2,7 @@
 
 Prior art: Lamport's diagrams, ShiViz (order without time), Maelstrom's messages.svg (static), Jepsen's timeline.html (operations without
 messages) and Porcupine (one object's operations).  This page combines hosts, clients, messages, disks, faults and roles.  It also numbers
-the verdict's evidence, shows a card at the violation, and highlights its causal past.
+the verdict's evidence, marks the violation, and highlights its causal past.
 
 The verdict, schedule and legend are plain HTML and need no script.  The run is a compact JSON table (`spacetime_data.py`), which a script
 draws to fit the window.
@@ -14,6 +14,7 @@ message.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from math import inf
 from re import sub
 from typing import Any
 
@@ -24,12 +25,12 @@ from ...properties.verdict import Status, Verdict
 from ...sim.record import Record, Strike
 from ...sim.recording.trace import TraceEvent
 from ...sim.schedule import Call
+from ..failures.actions import add_damage
 from ..failures.crash_report import CrashReport
 from ..failures.race_html import race_report_html
 from ..failures.races import RaceReport
 from ..failures.statements import statement_report_html
 from ..failures.story import Story
-from ..failures.timeline import build_timeline
 from ..failures.timeline_html import failure_html
 from ..formatting import clean, event_text, format_action_time, seconds
 from ..messages import arrows, message_types
@@ -95,13 +96,13 @@ def spacetime_html(
     data = table(msgspec.structs.replace(record, ended=ended), events, layout, flights)
     items, decisive = evidence_items(record, events)
     statements = build_statement_report(msgspec.structs.replace(record, trace=tuple(events)), _STATEMENT_ROWS, story)
-    reports = "" if story is None else failure_html(build_timeline(record, story, crashes), story, ended)
+    reports = "" if story is None else failure_html(add_damage(story, crashes), inf if until is None else until)
     reports += race_report_html(races) + statement_report_html(statements, is_open=story is None)
     details = "<pre>" + "\n".join(map(escape_html, remarks)) + "</pre>" if remarks else ""
     if story is None:  # a timeline has the schedule
         details += f"<h2>Schedule</h2>{_schedule_html(record)}"
     side = f"{_summary_html(record, heading, items, decisive, details)}{_PANEL}{_filters(message_types(flights), layout, events)}"
-    body = f'<aside class="side">{side}</aside>{_main_html(record, layout, items, decisive, reports)}'
+    body = f'<aside class="side">{side}</aside>{_main_html(record, layout, decisive, reports)}'
     return document(heading, "spacetime.css", body, data, _SCRIPTS)
 
 
@@ -295,7 +296,7 @@ _BUTTONS = (
 )
 
 
-def _main_html(record: Record, layout: DiagramLayout, items: Sequence[Item], decisive: Item | None, reports: str) -> str:
+def _main_html(record: Record, layout: DiagramLayout, decisive: Item | None, reports: str) -> str:
     """Return the tables in `reports`, the toolbar, and the containers that the script draws into."""
     bar = "".join(
         f'<button data-key="{key}" title="{title}"{" class=down" if key == "q" else ""}>{face}</button>' for key, face, title in _BUTTONS
@@ -310,22 +311,14 @@ def _main_html(record: Record, layout: DiagramLayout, items: Sequence[Item], dec
         heads += f'<span class="{style}"><b>{escape_html(clean(lane.name, 20))}</b><small></small></span>'
     search = '<input type="search" placeholder="search (/)" aria-label="search"><output></output>'
     legend = '<button data-key="?" title="marks and keys (?)">?</button>'
-    picture, card = asset("diagram.svg"), _card(record, items, decisive)
     return "".join(
         (
             '<main class="stage">',
             f'<section class="races">{reports}</section>' if reports else "",
             f'<nav class="bar scripted" hidden>{bar}<span class="spring"></span>{search}{legend}</nav>',
-            f'<div class="scroll" tabindex="0"><div class="heads">{heads}</div>{picture}{card}</div>',
+            f'<div class="scroll" tabindex="0"><div class="heads">{heads}</div>{asset("diagram.svg")}</div>',
             '<div class="map scripted" hidden><svg preserveAspectRatio="none"><use href="#shapes"/></svg><div></div></div>',
             f'{asset("legend.html")}<div class="tip" hidden></div>',
             "<noscript>A script draws the picture. Without one, killpoint replay FILE lists the events.</noscript></main>",
         )
     )
-
-
-def _card(record: Record, items: Sequence[Item], decisive: Item | None) -> str:
-    """Return the card that shows the verdict next to the violation."""
-    if record.failure is None or decisive is None:
-        return ""
-    return f'<section class="card scripted" hidden>{_verdict(record.failure, record, items, decisive)}</section>'

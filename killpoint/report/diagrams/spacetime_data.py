@@ -28,7 +28,7 @@ from ...properties.verdict import Evidence
 from ...sim.record import Record, Strike
 from ...sim.recording.trace import TraceEvent
 from ..formatting import call_text, clean, result_text, value_text
-from ..hosts import LaneSpan, cuts, spans
+from ..hosts import LEADING_ROLES, LaneSpan, cuts, spans
 from ..messages import Arrow, message_types
 from ..segments import label_segment, segment_of
 from ..text import action_text, strike_text
@@ -277,7 +277,7 @@ def _lanes(hosts: Iterable[str], lanes: Mapping[str, int]) -> list[int]:
 
 
 _HIGHLIGHTED_ROLES = {
-    "l": ("leader", "primary", "master", "coordinator", "sequencer"),
+    "l": LEADING_ROLES,
     "c": ("candidate", "pre-candidate", "precandidate", "prospect"),
 }
 

@@ -64,6 +64,7 @@ class CrashSite(msgspec.Struct, frozen=True):
         after: The host's last call that changed or synced the disk.
         lost: The first calls that a power loss undid, wholly or in part.  `more_lost` counts the others.
         files: The most relevant paths.  `more_files` counts the others.
+        was_idle: Whether the host had sent or reported something since the call `after`.
     """
 
     host: str
@@ -75,17 +76,22 @@ class CrashSite(msgspec.Struct, frozen=True):
     more_lost: int
     files: tuple[CrashedFile, ...]
     more_files: int
+    was_idle: bool = False
 
 
 class Suggestion(msgspec.Struct, frozen=True):
-    """A missing step that further runs have confirmed.  `source` is the line of the call that was not safe."""
+    """A cause that further runs have confirmed.  `source` is the line of the call that was not safe.
 
-    kind: Literal["fsync-before-rename", "fsync-directory", "fsync-file", "in-place", "torn-append"]
+    `fix` is a change with whose effect on the disk the run passes.  If no run has shown one, it is "", and `fact` says what a run did show.
+    """
+
+    kind: Literal["fsync-before-rename", "fsync-directory", "fsync-file", "fsync-in-recovery", "in-place", "torn-append"]
     host: str
     path: str
     source: SourceLine | None
     problem: str
     fix: str
+    fact: str = ""
 
 
 class CrashReport(msgspec.Struct, frozen=True):
@@ -121,14 +127,17 @@ def suggestion_lines(report: CrashReport) -> list[str]:
     lines = []
     several = len({each.host for each in report.crashes} | {each.host for each in report.suggestions}) > 1
     for each in report.suggestions:
-        lines += [f"Cause{f' on {each.host}' if several else ''}: {each.problem}.", f"    Fix: {each.fix}."]
+        lines += [
+            f"Cause{f' on {each.host}' if several else ''}: {each.problem}.",
+            f"    Fix: {each.fix}." if each.fix else f"    {each.fact}.",
+        ]
     return [clean(line, 600) for line in lines]
 
 
 def describe_damage(crash: CrashSite) -> list[str]:
     """Return the phrases of a timeline about a crash: the call at which it struck, the calls that it undid, and another file."""
     phrases = [] if crash.before is None else [f"dies before {_call_text(crash.before)}"]
-    if crash.lost and crash.before is None and crash.after is not None and crash.after not in crash.lost:
+    if crash.lost and crash.before is None and crash.after is not None and crash.after not in crash.lost and not crash.was_idle:
         phrases.append(f"dies after {_call_text(crash.after)}")
     if crash.lost:
         more = f" and {format_count(crash.more_lost, 'more call')}" if crash.more_lost else ""
@@ -138,7 +147,7 @@ def describe_damage(crash: CrashSite) -> list[str]:
             continue
         if file.difference:
             phrases.append(f"is left with {file.path}, {_size_text(file)} ({file.difference.partition(';')[0]})")
-        elif not crash.lost and not file.preview.endswith("..."):  # a small file, such as a lock
+        elif not crash.lost and not file.preview.endswith("...") and "\\x" not in file.preview:  # a short text, such as a lock
             phrases.append(f"is left with {file.path}, {_size_text(file)} {file.preview}".rstrip())
     return [clean(phrase, 600) for phrase in phrases]
 
@@ -164,7 +173,8 @@ def _call_text(call: DiskCall) -> str:
     place = place_text(call.source)
     if call.call == "sync":
         return f"sync{place}"
-    return f"{call.call} of {clean(call.path or '.', 160)}{place}"
+    path = "the working directory" if call.path in ("", ".") else clean(call.path, 400)
+    return f"{call.call} of {path}{place}"
 
 
 def _size_text(file: CrashedFile) -> str:

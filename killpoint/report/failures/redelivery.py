@@ -48,7 +48,7 @@ def redelivery_lines(report: Redelivery | None) -> list[str]:
         lines.append(f"    and {len(report.held) - _SHOWN:,} more")
     if report.passes_with is not None:
         return [*lines, f"They are only late: this schedule passes with `calm = {report.passes_with:g}` in the scenario."]
-    lines.append(f"The schedule still fails after a wait of {report.fails_with:,g} virtual seconds.")
+    lines.append(f"They are still missing after {report.fails_with:,g} virtual seconds without faults.  No longer wait was tried.")
     if report.lock:
-        lines.append(f"Nothing releases {clean(report.lock, 100)}, which has no timeout.")
-    return lines
+        return [*lines, f"Nothing releases {clean(report.lock, 100)}, which has no timeout."]
+    return [*lines, "If the system may take longer to deliver them, set `calm` in the scenario above that time."]

@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import TypeVar
 
-from ..formatting import clean, seconds
+from ..formatting import clean, format_count, seconds
 from ..page import escape_html
-from .requests import describe_omissions, name_hosts
 from .story import RequestRow, Story, TraceRow
 
 __all__ = ["format_trees", "split_trees"]
@@ -23,8 +22,19 @@ def split_trees(rows: Sequence[RequestRow]) -> list[Sequence[RequestRow]]:
 def format_trees(trees: Sequence[Sequence[RequestRow]], story: Story | None = None, *, has_steps: bool = True) -> str:
     """Return some trees, with a note on what the `story` leaves out.  All text is masked and escaped."""
     body = "".join(_format_tree(tree, has_steps=has_steps) for tree in trees)
-    notes = "".join(f"<p>{escape_html(note)}</p>" for note in (describe_omissions(story) if story else ()))
+    notes = "".join(f"<p>{escape_html(note)}</p>" for note in (_describe_omissions(story) if story else ()))
     return f'<div class="request-tree tex2jax_ignore mathjax_ignore">{body}{notes}</div>'
+
+
+def _name_hosts(row: RequestRow) -> str:
+    """Return the hosts of a row, as in `n2, n3`.  A request that begins a tree also has its sender, as in `n1 > n2`."""
+    hosts = f"{row.host} +{len(row.others)}" if len(row.others) > 3 else ", ".join((row.host, *row.others))
+    return clean(f"{row.sender} > {hosts}" if row.sender else hosts, 60)
+
+
+def _describe_omissions(story: Story) -> list[str]:
+    others = [f"Left out: {format_count(story.other_requests, 'other request')}."] if story.other_requests else []
+    return [clean(note, 2000) for note in (*story.request_notes, *others)]
 
 
 def _format_tree(tree: Sequence[RequestRow], *, has_steps: bool) -> str:
@@ -51,7 +61,7 @@ def _format_request(row: RequestRow, period: tuple[float, float], inner: str, *,
     scale = 100 / ((ended - began) or 1)
     left, width = (row.time - began) * scale, ((row.ended or row.time) - row.time) * scale
     bar = f'<span class="period"><i style="margin-left:{min(left, 99):.1f}%;width:{width:.1f}%"></i></span>'
-    heading = f"<span><b>{escape_html(name_hosts(row))}</b> {_describe(row)}</span><time>{seconds(row.time)}</time>{bar}"
+    heading = f"<span><b>{escape_html(_name_hosts(row))}</b> {_describe(row)}</span><time>{seconds(row.time)}</time>{bar}"
     body = f"<p>{_escape(row.remark)}</p>" if row.remark else ""
     if row.functions and has_steps:
         steps = _nest(row.steps, 0, len(row.steps), lambda place, below: _format_step(row.steps[place], below))

@@ -110,7 +110,7 @@ def _describe_exception(failure: Verdict, record: Record) -> list[str]:
 
 
 def fit_races(report: RaceReport | None, room: int) -> list[str]:
-    """Return the interleavings.  Lines without a shared variable are left out first."""
+    """Return the interleavings.  Lines without a shared variable are left out first, and only the long form marks the gaps."""
     if report is None:
         return []
     for most in range(max(room, _FEWEST_LINES), _FEWEST_LINES - 1, -1):
@@ -132,13 +132,9 @@ def _keep_lines(interleaving: Interleaving, most: int) -> Interleaving:
 
     chosen = sorted(range(len(rows)), key=rank)[:most]
     kept: list[RaceLine | Interruption] = []
-    skipped = 0
     for place, row in enumerate(rows):
         if isinstance(row, Interruption):
             kept.append(row)
         elif place in chosen:
-            kept.append(msgspec.structs.replace(row, skipped=row.skipped + skipped))
-            skipped = 0
-        else:
-            skipped += row.skipped + 1
+            kept.append(msgspec.structs.replace(row, skipped=0))
     return msgspec.structs.replace(interleaving, rows=tuple(kept))

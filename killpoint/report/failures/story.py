@@ -1,20 +1,18 @@
-"""The story of a failure: the few moments that explain it, in time order."""
+"""The story of a failure: one table of typed rows in the order of time, with the facts that further runs have shown."""
 
 from __future__ import annotations
 
-import re
-from collections.abc import Collection, Iterable
+from collections.abc import Iterable
 from dataclasses import dataclass
-from pathlib import PurePath
 
 from msgspec import Struct
 
-from ...sim.base.frames import is_installed
+from ...sim.base.frames import name_source
 from ..cells import name_cells
-from ..formatting import clean, format_count, reword_loss, seconds
-from .statements import StatementReport, statement_report_lines
+from ..formatting import clean
 
 __all__ = [
+    "ACTIONS",
     "CodePlace",
     "ExecutedLine",
     "RaisedError",
@@ -22,18 +20,16 @@ __all__ = [
     "SourceLine",
     "Story",
     "StoryRow",
-    "TimelineRow",
     "TraceRow",
     "fact_lines",
     "locate_lines",
-    "story_heading",
-    "story_lines",
 ]
 
+ACTIONS = ("call", "fault", "action")
+"""The kinds of row that are not steps."""
+
 _FRAMES = 3
-"""The most frames that a row shows."""
-_WIDTH = 140
-"""A longer row continues on further lines, which begin at a clause or at the source."""
+"""The most frames that `StoryRow.locate` names."""
 
 
 class SourceLine(Struct, frozen=True):
@@ -44,9 +40,7 @@ class SourceLine(Struct, frozen=True):
     function: str
 
     def __str__(self) -> str:
-        path = PurePath(self.file)
-        name = "/".join(path.parts[-2:]) if path.name == "__init__.py" else path.name
-        return f"{name_cells(name)}:{self.line} {self.function}"
+        return f"{name_cells(name_source(self.file))}:{self.line} {self.function}"
 
 
 def locate_lines(lines: Iterable[SourceLine]) -> str:
@@ -85,7 +79,7 @@ class ExecutedLine(Struct, frozen=True):
 
 
 class CodePlace(Struct, frozen=True):
-    """A `function` at which to look, with the `statement` at its `source` and the `facts` that put it there."""
+    """A `function` with observed `facts` about it, and the `statement` at its `source`."""
 
     function: str
     source: SourceLine
@@ -98,7 +92,7 @@ class CodePlace(Struct, frozen=True):
     """The number of its call, which the question `lines` takes."""
     lines: tuple[ExecutedLine, ...] = ()
     kind: str = ""
-    """The kind of its first fact, such as `crash` or `stall`.  With `request`, a report names it only in the row of that request."""
+    """The kind of its first fact, such as `crash` or `stall`."""
 
 
 @dataclass(slots=True)
@@ -137,15 +131,18 @@ class RequestRow(TraceRow):
     steps: tuple[TraceRow, ...] = ()
 
 
-class TimelineRow(Struct, frozen=True):
+class StoryRow(Struct, frozen=True):
     """A row of the timeline: an action of the schedule, or a **step** that a host took.
 
     Attributes:
+        time: Virtual seconds since the start of the run.
         index: The trace event at or before the row.
+        host: The host that acted, or "".
         kind: `call`, `fault` or `action` for an action.  A step is a `request`, `statement`, `change`, `disk`, `damage`, `decision`,
-            `error`, `log`, `restart`, `role` or `event`.
+            `error`, `log`, `restart`, `role`, `wait`, `connection`, `observation`, `process`, `message` or `event`.
+        text: What the host did.
         receivers: The hosts to which `host` sent a request or a statement.
-        outcome: The result, the answer or the loss.
+        outcome: The result, the answer, the loss, or the effect of a fault.
         ended: When a call returned.
         operation: The id of the call that the row is, or for which it worked.
         sources: The two or fewer lines that the row names, innermost first.
@@ -154,13 +151,20 @@ class TimelineRow(Struct, frozen=True):
         rank: The order in which steps get room, from 1.  A row of rank 0 is always shown.
         is_context: Whether a step is shown only if the report is short anyway.
         mark: `wrong`, `fails` or `stalls` on the row at which the violation shows, or "".
+        is_detail: Whether only the long form has the step.
+        cause: The trace event of the call, request or start for which the host worked, or None if that is not known.
+        reaction: That request in words, such as `on c1's ('put', 1)`, or "".
+        stack: Where the host did it, innermost frame first.
+        events: The trace events that the row stands for.
+        is_statement: Whether the row is also in the table of statements.
+        number: The number that `--row` takes.  It is 0 for the damage of a crash, which only a view adds.
     """
 
     time: float
     index: int
     host: str
     kind: str
-    text: str
+    text: str = ""
     receivers: tuple[str, ...] = ()
     outcome: str = ""
     ended: float | None = None
@@ -171,65 +175,33 @@ class TimelineRow(Struct, frozen=True):
     rank: int = 0
     is_context: bool = False
     mark: str = ""
-
-
-class StoryRow(Struct, frozen=True):
-    """One moment of a story."""
-
-    time: float
-    """Simulated seconds since the start of the run."""
-    index: int
-    """The trace event at or before the moment."""
-    host: str
-    kind: str
-    """The source of the row, such as `fault`, `call`, `role`, `item`, `change`, `message` or `folded`."""
+    is_detail: bool = False
+    cause: int | None = None
     reaction: str = ""
-    """The event to which the host reacted."""
-    text: str = ""
-    """What changed."""
     stack: tuple[SourceLine, ...] = ()
-    """Where it changed, innermost frame first."""
     events: tuple[int, ...] = ()
-    """The trace events that the row stands for."""
     is_statement: bool = False
-    """Whether the row is also in the table of statements."""
-    summary: str = ""
-    """The main part of the moment, or "" if that is `text`."""
-    rank: int = 0
-    """The place of the row by importance, from 0."""
-    others: tuple[str, ...] = ()
-    """The other hosts that did the same, at this time or later."""
-    is_whole: bool = False
-    """Whether the text would mislead if it were cut, as for a fault, an error or the fate of a connection."""
+    number: int = 0
+
+    def join_outcome(self) -> str:
+        """Return the text and the outcome as one phrase."""
+        return ("; " if self.kind == "fault" else " ").join(filter(None, (self.text, self.outcome)))
 
     def summarize(self) -> str:
-        """Return the most important part of `describe`."""
-        return self.summary or self._format_text()
-
-    def _format_text(self) -> str:
-        is_loss = self.kind == "message" and self.text.startswith("misses ")
-        return reword_loss(self.text) if is_loss else self.text
-
-    def name_hosts(self) -> str:
-        """Return the host and the number of others that did the same, as in `n1 +23`."""
-        return f"{self.host} +{len(self.others)}" if self.others else self.host
+        """Return the receivers, the text and the outcome as one phrase."""
+        return f"to {', '.join(self.receivers)}: {self.join_outcome()}" if self.receivers else self.join_outcome()
 
     def describe(self) -> str:
-        """Return the reaction and the change as one phrase."""
-        return ": ".join(filter(None, (self.reaction, self._format_text())))
-
-    def find_main_frame(self) -> SourceLine:
-        """Return the innermost frame, unless it is in a package.  Then return the package's frame that the user's code has called."""
-        own = next((place for place, line in enumerate(self.stack) if not is_installed(line.file)), 0)
-        return self.stack[max(own - 1, 0)]
+        """Return the reaction, the text and the outcome as one phrase."""
+        return ": ".join(filter(None, (self.reaction, self.summarize())))
 
     def locate(self) -> str:
         """Return the source line and its callers, as in `log.py:74 append < 198 on_put`.  A file is named when it changes."""
-        return locate_lines(self.stack[:_FRAMES])
+        return locate_lines(self.stack[:_FRAMES] or self.sources)
 
 
 class Story(Struct, frozen=True):
-    """The `rows` that explain a failure, each a `StoryRow`.  Every report numbers them from 1."""
+    """The `rows` that explain a failure, each a `StoryRow`.  The long form numbers them from 1, and the short form selects from them."""
 
     rows: tuple[StoryRow, ...] = ()
     facts: tuple[str, ...] = ()
@@ -245,62 +217,20 @@ class Story(Struct, frozen=True):
     asserted: str = ""
     """The variables of the `assert` that crashed a host, with their values."""
     places: tuple[CodePlace, ...] = ()
-    """The functions at which to look first.  Their facts are certain, but none of them need be at fault."""
+    """The functions that raised, waited or were interrupted.  Their facts are certain, but none of them need be at fault."""
     requests: tuple[RequestRow, ...] = ()
     """The request trees of the failure, each row before the rows below it."""
     other_requests: int = 0
     """The number of calls and requests that have no row."""
-    other_functions: tuple[str, ...] = ()
-    """The user's functions that ran outside these trees, the least called first."""
     request_notes: tuple[str, ...] = ()
-    begins_with_places: bool = False
-    """Whether the places come before the requests, as for a crash or a stall."""
-    wrong_answer: tuple[str, float] | None = None
-    """The host that gave the wrong answer, and the time at which it got the request."""
-    steps: tuple[TimelineRow, ...] = ()
-    """The rows that the timeline may have besides the schedule's actions."""
+    ending: tuple[str, ...] = ()
+    """The lines that count the actions without a row."""
+    differs: bool = False
+    """Whether the steps are from another run, because a rerun of the schedule differed."""
 
-
-def story_heading(story: Story) -> str:
-    """Return the title of the rows."""
-    return f"Story, from {format_count(story.events, 'event')}"
-
-
-def story_lines(story: Story | None, table: StatementReport | None = None) -> list[str]:
-    """Format the rows, the notes and the table of statements for a terminal.
-
-    A table that was reduced to the story's rows is left out.  A complete table replaces the statements that have no source line.
-    """
-    if story is None:
-        return statement_report_lines(table)
-    if table is None:
-        return _format_rows(story)
-    if any(row.kind == "skipped" for row in table.rows) and any(row.is_statement for row in story.rows):
-        return [*_format_rows(story), *table.notes]
-    tabled = [number for number, row in enumerate(story.rows, 1) if row.is_statement and row.kind != "folded" and not row.stack]
-    return _format_rows(story, tabled) + statement_report_lines(table)
-
-
-def _format_rows(story: Story, tabled: Collection[int] = ()) -> list[str]:
-    lines = [f"{story_heading(story)}:"] if story.rows else []
-    times = max((len(seconds(row.time)) for row in story.rows), default=0)
-    hosts = max((len(clean(row.name_hosts(), 40)) for row in story.rows), default=0)
-    for number, row in enumerate(story.rows, 1):
-        if number in tabled:
-            if number - 1 not in tabled:
-                lines.append("      ... statements, in the table below")
-            continue
-        start = f"{number:>4}  {seconds(row.time):>{times}}  {clean(row.name_hosts(), 40):{hosts}}  "
-        first, *others = re.split("(?<=;) ", clean(row.describe(), 600))
-        if row.stack:
-            others.append(f"[{clean(row.locate())}]")
-        lines.append(start + first)
-        for part in others:
-            if len(lines[-1]) + len(part) < _WIDTH:
-                lines[-1] += f" {part}"
-            else:
-                lines.append(f"{' ' * len(start)}  {part}")
-    return lines + [clean(note, 600) for note in story.notes]
+    def list_calls(self) -> set[int]:
+        """Return the ids of the calls that have a row."""
+        return {row.operation for row in self.rows if row.kind == "call" and row.operation is not None}
 
 
 def fact_lines(story: Story | None) -> list[str]:

@@ -15,6 +15,7 @@ from typing import Literal, NamedTuple
 
 from ...sim.recording.trace import ServerSegment, TracedEnding, TracedSegment, TraceEvent
 from ..formatting import CONNECTION_FAULTS, duration, format_count, seconds, short, value_text
+from ..payloads import read_payload
 from ..segments import label_segment, segment_of
 from .story import StoryRow
 
@@ -185,7 +186,7 @@ def describe_connections(trace: Sequence[TraceEvent]) -> Iterator[list[Connectio
 
 
 def _make_row(topic: _Topic, event: TraceEvent, text: str, data: bytes = b"", later: Sequence[int] = ()) -> ConnectionRow:
-    row = StoryRow(event.time, event.index, str(event.host), "connection", text=text, events=(event.index, *later), is_whole=True)
+    row = StoryRow(event.time, event.index, str(event.host), "connection", text=text, events=(event.index, *later))
     return ConnectionRow(topic, row, data)
 
 
@@ -220,7 +221,7 @@ def _describe_trouble(connection: _Connection, last: TraceEvent, *, has_replies:
     if is_silent:
         quiet = duration(last.time - (client.heard or connection.opened).time)
         text = f"still has {client.name} open, and has received nothing on it for {quiet}"
-        rows.append(ConnectionRow("silent", StoryRow(last.time, last.index - 1, client.host, "connection", text=text, is_whole=True)))
+        rows.append(ConnectionRow("silent", StoryRow(last.time, last.index - 1, client.host, "connection", text=text)))
     closers = [(end, end.closed) for end in (client, server) if end.closed is not None]
     for end, closed in sorted(closers, key=lambda entry: entry[1].index):
         text = f"{'resets' if _is_reset(closed) else 'closes'} {end.name}"
@@ -267,7 +268,7 @@ def _describe_failure(end: _End) -> Iterator[ConnectionRow]:
     ending = end.ending
     if ending is not None and ending.error:
         text = f"{end.name} {'times out' if ending.error == 'ETIMEDOUT' else 'is reset after a probe'} ({ending.error})"
-        yield ConnectionRow("failed", StoryRow(ending.time, ending.index, end.host, "connection", text=text, is_whole=True))
+        yield ConnectionRow("failed", StoryRow(ending.time, ending.index, end.host, "connection", text=text))
 
 
 def _describe_retry(troubled: _Connection, series: Sequence[_Connection]) -> Iterator[ConnectionRow]:
@@ -293,7 +294,7 @@ def describe_message(event: TraceEvent, limit: int = 80) -> str:
     segment = segment_of(event.detail)
     if isinstance(segment, ServerSegment) and segment.data:
         return "request" if segment.to_server else "reply"
-    if segment is not None and segment.data and label_segment(segment).text.startswith(segment.data[:4].hex(" ")):
+    if segment is not None and segment.data and read_payload(segment.data).is_cut_dump:
         return format_count(segment.size, "byte")  # a hex dump would fill the row
     return short(value_text(event.detail.get("body")) if segment is None else label_segment(segment).text, limit)
 

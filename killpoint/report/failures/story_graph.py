@@ -22,7 +22,7 @@ def build_story_graph(story: Story, trace: Iterable[TraceEvent]) -> nx.MultiDiGr
 
     graph: nx.MultiDiGraph[int] = nx.MultiDiGraph()
     for number, row in enumerate(story.rows, 1):
-        texts = {"host": row.host, "kind": row.kind, "reaction": row.reaction, "text": row.text, "source": row.locate()}
+        texts = {"host": row.host, "kind": row.kind, "reaction": row.reaction, "text": row.summarize(), "source": row.locate()}
         graph.add_node(number, row=number, time=row.time, index=row.index, **{name: clean(text) for name, text in texts.items()})
     pasts = _find_pasts(story, trace)
     for number, past in pasts.items():
@@ -36,8 +36,8 @@ def _find_pasts(story: Story, trace: Iterable[TraceEvent]) -> dict[int, frozense
     """Return the rows that happened before each row, by their numbers."""
     rows_at = defaultdict(list)
     for number, row in enumerate(story.rows, 1):
-        if row.kind != "folded":
-            rows_at[row.index].append((number, row))
+        # The answer at which the violation shows depends on the steps that follow the row of its call.
+        rows_at[row.events[-1] if row.mark and row.events else row.index].append((number, row))
     of_host: defaultdict[str, frozenset[int]] = defaultdict(frozenset)
     of_event: defaultdict[int | None, frozenset[int]] = defaultdict(frozenset)
     pasts = {}

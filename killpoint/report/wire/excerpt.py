@@ -12,7 +12,7 @@ from typing import Literal
 from msgspec.structs import replace
 
 from ..failures.statements import StatementRow
-from ..failures.story import Story, StoryRow
+from ..failures.story import Story
 from ..formatting import format_count
 from .exchanges import Exchange
 
@@ -47,18 +47,11 @@ class Entry:
         """The statement without its numbers."""
         return _VARYING.sub("#", self.exchange.text if self.exchange else self.row.text)
 
-    def to_story_row(self) -> StoryRow:
-        """Return the statement as a row of the story.  The send of the request is its first event."""
-        row, exchange = self.row, self.exchange
-        assert exchange is not None
-        text = f"{row.server}: {row.text}"
-        if row.result:
-            text += f" {'..' if row.kind == 'wait' else '->'} {exchange.outcome or row.result}"
-        connection = "" if row.client == self.host else f"{row.client} "
-        events = tuple(dict.fromkeys(event.index for event in (exchange.sent, exchange.arrived, *exchange.replies) if event is not None))
-        return StoryRow(
-            row.time, int(self.position), self.host, "statement", text=f"{connection}to {text}", events=events, is_statement=True
-        )
+    def list_events(self) -> tuple[int, ...]:
+        """Return the trace events of the statement.  The send of the request is the first."""
+        exchange = self.exchange
+        events = () if exchange is None else (exchange.sent, exchange.arrived, *exchange.replies)
+        return tuple(dict.fromkeys(event.index for event in events if event is not None))
 
 
 def choose_rows(entries: Sequence[Entry], limit: int | None, story: Story | None) -> list[StatementRow]:
@@ -83,7 +76,7 @@ def choose_rows(entries: Sequence[Entry], limit: int | None, story: Story | None
     for shown, group in groupby(entries, key=chosen.__contains__):
         stretch = list(group)
         if shown:
-            rows += [replace(entry.row, mark="related") if told.get(entry) == "item" else entry.row for entry in stretch]
+            rows += [replace(entry.row, mark="related") if told.get(entry) else entry.row for entry in stretch]
         else:
             kinds = {entry.routine for entry in stretch}
             noun = f"{stretch[0].routine} row".lstrip() if len(kinds) == 1 else "row"
@@ -91,16 +84,14 @@ def choose_rows(entries: Sequence[Entry], limit: int | None, story: Story | None
     return rows
 
 
-def _find_told(entries: Sequence[Entry], story: Story) -> dict[Entry, str]:
-    """Return the entries that the story shows, each with the kind of its row."""
-    kinds = {(row.index, row.text): row.kind for row in story.rows}
+def _find_told(entries: Sequence[Entry], story: Story) -> dict[Entry, bool]:
+    """Return the entries that the story shows, each with True if it concerns the violation directly."""
+    rows = {(index, row.text): row for row in story.rows if row.is_statement for index in row.events}
     events = {index for row in story.rows for index in row.events}
     told = {}
     for entry in entries:
-        if entry.exchange is not None:
-            row = entry.to_story_row()
-            if (row.index, row.text) in kinds:
-                told[entry] = kinds[row.index, row.text]
-        elif entry.position in events:
-            told[entry] = "event"
+        if entry.exchange is None and entry.position in events:
+            told[entry] = False
+        elif row := rows.get((next(iter(entry.list_events()), -1), entry.row.text)):
+            told[entry] = not row.is_context
     return told

@@ -12,17 +12,14 @@ from urllib.parse import unquote
 from ...properties._secrets.masking import mask
 from ...sim.recording.trace import TRACED_BYTES, ServerSegment, TracedSegment, TraceEvent
 from ..payloads import strip_interim
-from .text import abbreviate, reveal_value
 
-__all__ = ["HttpRequest", "read_http_requests"]
+__all__ = ["HttpRequest", "read_http_body", "read_http_requests"]
 
 _REQUEST = re.compile(rb"([A-Z]{3,7} (?:/|\*|http://)\S*)(?: HTTP/1\.|\Z)")
 _RESPONSE = re.compile(rb"HTTP/1\.[01] (\d{3}[^\r\n]*)")
 _CHUNKED = re.compile(rb"(?im)^transfer-encoding:.*\bchunked")
 _ENCODED = re.compile(rb"(?im)^content-encoding:[ \t]*(?!identity)([\w-]+)")
 _CHUNK_SIZE = re.compile(rb"([0-9A-Fa-f]{1,8})[^\r\n]*\r\n")
-_WIDTH = 80
-_SUMMARY_WIDTH = 30
 _SHORTEST_TIMEOUT = 0.05
 """The seconds within which equal requests on open connections count as concurrent."""
 
@@ -44,13 +41,15 @@ class _Message:
         match = first_line.match(self.data)
         if match is None:
             return ""
-        head, _, content = self.data.partition(b"\r\n\r\n")
-        body = _read_body(head, _join_chunks(content) if _CHUNKED.search(head) else content)
+        body = read_http_body(self.data)
         return mask(unquote(mask(" ".join([match[1].decode(errors="replace"), *body.split()]))))
 
 
-def _read_body(head: bytes, body: bytes) -> str:
-    """Return the start of a body as text, or a placeholder if it cannot be decompressed or is binary."""
+def read_http_body(message: bytes) -> str:
+    """Return the start of a message's body as unmasked text, or a placeholder if it cannot be decompressed or is binary."""
+    head, _, body = message.partition(b"\r\n\r\n")
+    if _CHUNKED.search(head):
+        body = _join_chunks(body)
     checksum = f"{zlib.crc32(body):08x}"  # keeps two bodies from looking like the attempts of one request
     if body and (encoding := _ENCODED.search(head)):
         try:
@@ -109,27 +108,9 @@ class HttpRequest:
         """The status and the body of the response, or "" if none was sent."""
         return self.response.read(_RESPONSE)
 
-    def describe(self, values: Sequence[str] = ()) -> str:
-        """Return a phrase about the sender: `sends web POST /pay -> 200 OK`.  For `values`, see `Story`."""
-        again = f" again (attempt {self.attempt})" if self.attempt > 1 else ""
-        text = f"sends {self.sent.detail['to']} {_shorten(self.text, values)}{again}"
-        if not self.has_arrived:
-            return f"{text}, which does not arrive"
-        if not self.result:
-            return f"{text}, and gets no response"
-        lost = "" if self.answered is not None else " (the response does not arrive)"
-        return f"{text} -> {_shorten(self.result, values)}{lost}"
-
-    def summarize(self, values: Sequence[str] = ()) -> str:
-        """Return a shorter phrase than `describe`, in which the attempt comes first."""
-        attempt = f"attempt {self.attempt} " if self.attempt > 1 else ""
-        result = "no response" if self.answered is None else _shorten(self.result, values, _SUMMARY_WIDTH)
-        outcome = f"-> {result}" if self.has_arrived else "does not arrive"
-        return f"{attempt}to {self.sent.detail['to']}: {_shorten(self.text, values, _SUMMARY_WIDTH)} {outcome}"
-
-
-def _shorten(text: str, values: Sequence[str], width: int = _WIDTH) -> str:
-    return reveal_value(abbreviate(text, width), text, values, width)
+    def describe(self) -> str:
+        """Return the request and its response: `POST /pay -> 200 OK`."""
+        return f"{self.text} -> {self.result or 'no response'}"
 
 
 def read_http_requests(events: Sequence[TraceEvent]) -> list[HttpRequest]:

@@ -77,7 +77,7 @@ def insert(ending):
 def test_a_row_that_never_comes_back_is_not_called_late():
     text = explain(build(servers.postgres(), insert("COMMIT"), 10**6))
     assert '1 is in the table "Jobs" on db' in text
-    assert "still fails after a wait of 4,000 virtual seconds" in text
+    assert "still missing after 4,000 virtual seconds" in text
 
 
 @pytest.mark.usefixtures("needs_postgres")

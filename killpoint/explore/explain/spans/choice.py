@@ -19,7 +19,7 @@ from ..items import Items, find_items
 from .recorder import SpanInquiry
 from .span import Span
 
-__all__ = ["Choice", "choose_trees", "list_wanted_events"]
+__all__ = ["Choice", "choose_trees", "find_observing_causes", "list_wanted_events"]
 
 _FIRST = 4
 """The trees of each reason that come before those of the next reason."""
@@ -46,7 +46,7 @@ def _list_calls(record: Record, items: Items) -> tuple[list[Operation], list[Ope
 
 
 def _list_events(record: Record) -> list[int]:
-    """Return the events of the evidence from the last.  The revocation on the host that accepted a forgery comes second."""
+    """Return the events of the evidence from the last.  The revocation of an accepted key comes second, on the accepting host if any."""
     evidence = record.failure.evidence if record.failure else None
     events = list(reversed(evidence.events if evidence else ()))
     observations = [event for event in record.history if isinstance(event, Observe)]
@@ -54,7 +54,9 @@ def _list_events(record: Record) -> list[int]:
         match accepted.values.get("accepted"):
             case (key, _):
                 host = accepted.values.get("presented_to", accepted.host)
-                events[1:1] = [event.index for event in observations if _revokes(event, host, key)][:1]
+                revocations = [event for event in observations if _revokes(event, host, key)]
+                revocations += [event for event in observations if event.values.get("revoked") == key]
+                events[1:1] = [event.index for event in revocations[:1]]
     return events
 
 
@@ -77,7 +79,7 @@ def choose_trees(record: Record, inquiry: SpanInquiry) -> tuple[list[Choice], li
     spans, items = inquiry.causes.spans, find_items(record)
     calls = {span.index: span for span in spans if span.kind == "call"}
     named, writers = ([calls[each.invoked] for each in some if each.invoked in calls] for some in _list_calls(record, items))
-    observed = list(_find_causes_of_events(record, inquiry))
+    observed = list(find_observing_causes(record, inquiry))
     background = _read_background(record, spans)
     restarts = [span for span in reversed(spans) if span.event is not None and span.event.kind == "restart"]
     reasons = [named, observed, writers, _find_carriers(background, items), restarts]
@@ -103,7 +105,7 @@ def _find_root(cause: Span) -> Span:
     return inner[-1] if inner and outermost.kind == "start" else outermost
 
 
-def _find_causes_of_events(record: Record, inquiry: SpanInquiry) -> Iterator[Span]:
+def find_observing_causes(record: Record, inquiry: SpanInquiry) -> Iterator[Span]:
     """Yield the cause of each observation or crash of the evidence."""
     hosts = {event.index: str(event.host) for event in record.history if isinstance(event, Incident) and event.kind == "crash"}
     for index in _list_events(record):

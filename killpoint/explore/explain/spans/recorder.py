@@ -20,12 +20,12 @@ import trio
 
 from ....report.failures.story import SourceLine
 from ....sim.base.frames import name_package, walk_host_frames
-from ....sim.record import DEATHS, Record
+from ....sim.record import DEATHS
 from ....sim.recording.trace import TraceEvent
 from ....sim.world import World
 from ..changes.places import Place
 from ..changes.recorder import Change, ChangeRecorder
-from ..changes.tracer import Call, Function, Tracer
+from ..changes.tracer import Call, Tracer
 from ..questions.errors import ErrorInquiry, Flight
 from ..questions.question import Question
 from ..questions.traced import SeenCall
@@ -111,7 +111,6 @@ class SpanInquiry(ErrorInquiry):
         self.causes = Causes(self.tracer, self._attach)
         self.subjects: dict[int, str] = {}
         self.called: set[str] = set()
-        self._counts: Counter[Function] = Counter()
         self.outputs: dict[int, Span] = {}
         self.raising: dict[str, Span] = {}
         self.errors: dict[tuple[Span, str, SourceLine], tuple[Flight, Span, tuple[SourceLine, ...]]] = {}
@@ -132,14 +131,6 @@ class SpanInquiry(ErrorInquiry):
         """Keep whole segments, because half of a secret would not be masked."""
         self._changes.begin(world)
         world.network.trace_uncut(self._keeps_bytes)
-
-    def list_own_functions(self, record: Record) -> list[str]:
-        """Name the user's functions that ran, except for the operations.  The least called come first, and constructors last."""
-        operations = {operation.function for operation in record.history.operations}
-        calls = [span.children[0].seen for span in self.causes.spans if span.kind == "call" and span.children]
-        own = {seen.call.function for seen in calls if seen is not None and seen.call.function.code.co_name in operations}
-        functions = sorted(self._counts, key=lambda function: (function.code.co_name == "__init__", self._counts[function]))
-        return list(dict.fromkeys(function.name for function in functions if function not in own))
 
     def _keeps_bytes(self, _sender: str, _receiver: str, size: int) -> bool:
         self._room -= size
@@ -176,8 +167,6 @@ class SpanInquiry(ErrorInquiry):
             call.wants_lines = True
         elif parent is not None and name_package(parent.function.code.co_filename) == package:
             return
-        if not package and call.function.code.co_name != "<module>":
-            self._counts[call.function] += 1
         cause = self.causes.find_current()
         is_kept = self._spend(cause, _SPAN_WORK)
         self._running[call] = SeenCall(call, self.values.take_arguments(frame, call) if is_kept else ()), {}

@@ -13,7 +13,7 @@ from ..questions.traced import SeenCall
 
 __all__ = ["Span"]
 
-Kind = Literal["call", "start", "request", "answer", "function", "change", "disk", "observation", "read", "log"]
+Kind = Literal["call", "start", "request", "answer", "function", "change", "disk", "observation", "read", "log", "error"]
 
 
 @dataclass(eq=False, slots=True)

@@ -1,16 +1,17 @@
-"""Choose the few moments of a failing run that show how the violation came about.
+"""Build the story of a failure: one table of typed rows, from which every view selects.
 
 | module | job |
 | --- | --- |
-| `selection.py` | the `Candidate` rows, and the choice among them |
-| `events.py` | candidates from the trace: faults, calls, roles, connections and messages |
-| `reactions.py`, `details.py` | candidates from the changes, decisions, writes and messages of the hosts' code |
-| `statements.py`, `requests.py`, `processes.py` | candidates from SQL and Redis, HTTP, and the scheduling points of process hosts |
-| `facts.py`, `places.py` | trace the code, and list the requests and the functions at which to look |
-| `steps.py`, `functions.py`, `timeline.py` | find the steps of the timeline, name their functions, and rank them |
+| `build.py` | make the runs |
+| `context.py` | the failing run, and what the other modules derive from it |
+| `facts.py`, `places.py`, `excerpt.py` | trace the code, and state where it raised or waited |
+| `steps.py` | give each step of a host its cause, and its reason for being shown |
+| `effects.py`, `roles.py`, `statements.py`, `functions.py` | the changes, the statements and the functions of those steps |
+| `details.py` | the further steps of the long form that need no traced code |
+| `timeline.py` | join equal steps, and rank them |
+| `stalls.py` | end a stall with one failing call |
 | `locks.py` | name the locks that are never released |
 | `amnesia.py` | find a forgotten variable with which the run passes |
-| `build.py` | make the runs, and list the `SOURCES` of candidates |
 """
 
 from .build import build_story

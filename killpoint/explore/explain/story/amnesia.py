@@ -15,7 +15,7 @@ from types import FrameType
 from typing import NamedTuple
 
 from ....properties.verdict import Status
-from ....report.failures.requests import shorten_apart
+from ....report.failures.eliding import shorten_apart
 from ....report.formatting import seconds
 from ....report.segments import carries_data
 from ....sim.base.run_options import BRIEF, FULL
@@ -26,7 +26,7 @@ from ..changes.places import Place
 from ..changes.recorder import Change, ChangeRecorder, Decision, Recording
 from ..changes.snapshots import MISSING, format_snapshot, is_opaque, list_leaves
 from ..changes.tracer import Call
-from .selection import Context
+from .context import Context
 
 __all__ = ["Forgotten", "find_amnesia"]
 

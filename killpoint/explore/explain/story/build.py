@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from math import inf
 
 from msgspec.structs import replace
 
 from ....properties.history import Complete, Incident
+from ....report.failures.actions import RowLimit, add_actions
 from ....report.failures.story import Story
 from ....report.failures.story_connections import drop_wake_ups
 from ....report.run_secrets import note_run_secrets
@@ -18,29 +19,14 @@ from ..changes.recorder import ChangeRecorder, Recording, record_changes
 from ..items import find_items, follow_items
 from ..recording import observe_run
 from .amnesia import find_amnesia
-from .events import propose_calls, propose_connections, propose_events, propose_faults, propose_messages
+from .context import Context
 from .locks import describe_stale_locks
 from .places import TracedRun, examine_code
-from .processes import propose_scheduling_points
-from .reactions import propose_reactions
-from .requests import propose_requests
-from .selection import Candidate, Context, fold_hosts, fold_starts, select_rows
-from .statements import list_shown_values, propose_statements
+from .stalls import add_stalled_call
+from .statements import list_shown_values
 from .timeline import choose_steps
 
 __all__ = ["build_story"]
-
-SOURCES: tuple[Callable[[Context], Iterable[Candidate]], ...] = (
-    propose_faults,
-    propose_calls,
-    propose_events,
-    propose_messages,
-    propose_connections,
-    propose_reactions,
-    propose_statements,
-    propose_requests,
-    propose_scheduling_points,
-)
 
 _EVENTS = 8_000
 """The number of traced events beyond which no further run starts."""
@@ -56,33 +42,33 @@ _DIFFERED = "differed; `killpoint determinism FILE` finds the difference"
 _ONLY_EVENTS = "Only events are shown, because a second run of the schedule {}."
 _TOO_LONG = f"Only events are shown, because the run has more than {_LONGEST:,} of them; run `killpoint shrink` first."
 _STOPPED = "Only events are shown, because the explanation was stopped early; `killpoint replay FILE` shows more."
-_OTHER_RUN = "The story is of a second run of the schedule, which {} but violates the same property."
-_OTHER_PLACES = "The places are from a traced run of the schedule, which {}."
-_NO_TRACE = "There is no story, because a second run of the schedule {}."
+_OTHER_RUN = "The steps are from a second run of the schedule, which {} but violates the same property."
+_OTHER_PLACES = "The source lines above are from a second run of the schedule, which {}."
+_NO_TRACE = "The timeline has only the actions, because a second run of the schedule {}."
 
 
-def build_story(record: Record, scenario: type[Scenario], stop: Callable[[], bool] = lambda: False, limit: int | None = 25) -> Story:
-    """Return the story of a failing run in at most `limit` rows, or with every row for None.
+def build_story(record: Record, scenario: type[Scenario], stop: Callable[[], bool] = lambda: False, limit: RowLimit = "auto") -> Story:
+    """Return the story of a failing run with the rows of the long form, with at most `limit` rows, or with every row for None.
 
     `scenario` is the class without the mutant.  No variables are recorded once `stop` returns True.  Cost: `examine_code`,
     `record_changes`, a run for small integers, and one for each variable that a restart forgot, with `_EVENTS` events in all.
     """
     if record.failure is None or not record.digest:
-        return Story()
-    if stop():
-        return _build_rows(record, scenario, stop, limit, None)
-    found, traced = examine_code(record, scenario, _find_end(record), stop)  # first, because time may run out
-    notes = found.notes
+        return add_actions(record, Story(), limit)
+    found, traced = (Story(), None) if stop() else examine_code(record, scenario, _find_end(record), stop)  # first, as time may run out
+    other = None
     if traced is not None and traced.record.digest != record.digest:
-        if found.places or found.requests:
-            notes += (_OTHER_PLACES.format(describe_mismatch(traced.record)),)
-        traced = None
+        other, traced = traced.record, None
     told = _build_rows(record, scenario, stop, limit, traced)
-    found = replace(found, rows=told.rows, steps=told.steps, facts=told.facts, events=told.events, values=told.values)
-    return replace(found, notes=told.notes + notes, asserted=told.asserted)
+    notes = told.notes + found.notes
+    if other is not None and found.places and not told.differs:
+        notes += (_OTHER_PLACES.format(describe_mismatch(other)),)
+    told = replace(told, notes=notes, exceptions=found.exceptions, places=found.places)
+    told = replace(told, requests=found.requests, other_requests=found.other_requests, request_notes=found.request_notes)
+    return add_actions(record, add_stalled_call(told, record, scenario, stop), limit)
 
 
-def _build_rows(record: Record, scenario: type[Scenario], stop: Callable[[], bool], limit: int | None, traced: TracedRun | None) -> Story:
+def _build_rows(record: Record, scenario: type[Scenario], stop: Callable[[], bool], limit: RowLimit, traced: TracedRun | None) -> Story:
     notes: list[str] = []
     named = _find_named_events(record)
     length = len(record.trace) if record.trace else record.statistics.events
@@ -112,14 +98,15 @@ def _fails_alike(one: Record, other: Record) -> bool:
     return one.failure is not None and other.failure is not None and one.failure.name == other.failure.name
 
 
-def _tell_other_run(record: Record, scenario: type[Scenario], limit: int | None, *, has_variables: bool) -> Story:
+def _tell_other_run(record: Record, scenario: type[Scenario], limit: RowLimit, *, has_variables: bool) -> Story:
     """Return the story of a schedule whose runs differ.  Events and variables must come from one run, so no trials follow."""
     recording = ChangeRecorder(limit=_WORK).run(record.schedule, scenario) if has_variables else None
     if recording is not None and _fails_alike(recording.record, record):
         record = recording.record
     else:
         recording = None
-    return replace(_tell(record, scenario, recording, lambda: True, limit), notes=(_OTHER_RUN.format(describe_mismatch(record)),))
+    story = _tell(record, scenario, recording, lambda: True, limit)
+    return replace(story, notes=(_OTHER_RUN.format(describe_mismatch(record)),), differs=True)
 
 
 def _tell(
@@ -127,10 +114,10 @@ def _tell(
     scenario: type[Scenario],
     recording: Recording | None,
     stop: Callable[[], bool],
-    limit: int | None,
+    limit: RowLimit,
     traced: TracedRun | None = None,
 ) -> Story:
-    """Return the story of a traced run, without notes."""
+    """Return the steps and the facts of a traced run."""
     assert record.trace
     note_run_secrets(record)
     named = _find_named_events(record)
@@ -139,9 +126,8 @@ def _tell(
     context = Context(record, trace, named, find_items(record), recording)
     facts = [] if recording is None else _run_trials(context, recording, scenario, stop)
     facts += describe_stale_locks(context.trace)
-    candidates = [candidate for source in SOURCES for candidate in source(context)]
-    rows = select_rows(candidates if limit is None else fold_hosts(fold_starts(context, candidates)), limit)
-    story = Story(tuple(rows), tuple(facts), (), len(record.trace), list_shown_values(context), steps=choose_steps(context, traced))
+    steps = choose_steps(context, traced, is_complete=limit != "auto")
+    story = Story(tuple(steps), tuple(facts), (), len(record.trace), list_shown_values(context))
     if recording is not None and trace[-1].detail.get("error") == "AssertionError":
         story = replace(story, asserted=recording.asserted.get(trace[-1].host, ""))
     return story

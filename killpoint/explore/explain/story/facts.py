@@ -124,11 +124,11 @@ class FactInquiry(SpanInquiry):
                 frames = (frame for wait in machine.engine.list_waits() for frame in wait.frames)
                 self.waits.update(SourceLine(frame.f_code.co_filename, frame.f_lineno, frame.f_code.co_name) for frame in frames)
 
-    def trace(self, record: Record, scenario: type[Scenario]) -> Record:
+    def trace(self, record: Record, scenario: type[Scenario], *, probes: bool = False) -> Record:
         """Trace the run of a record.  Coroutines remember where they were created."""
         depth = sys.get_coroutine_origin_tracking_depth()
         sys.set_coroutine_origin_tracking_depth(_ORIGIN_FRAMES)
         try:
-            return self.replay(record.schedule, scenario, probes=False)
+            return self.replay(record.schedule, scenario, probes=probes)
         finally:
             sys.set_coroutine_origin_tracking_depth(depth)

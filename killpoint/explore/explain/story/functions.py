@@ -14,7 +14,7 @@ from ....sim.base.frames import name_package
 from ..changes.tracer import Function
 from ..spans.recorder import TRANSPORTS
 from ..spans.span import Span
-from .details import READS
+from .effects import READS
 
 __all__ = ["SourceChooser"]
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import linecache
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
@@ -18,7 +18,7 @@ from ....properties.verdict import WaitFrame
 from ....report.failures.story import CodePlace, SourceLine, Story
 from ....report.failures.tracebacks import read_crash_frames
 from ....report.formatting import seconds
-from ....sim.base.frames import is_installed, name_package
+from ....sim.base.frames import name_package
 from ....sim.faults import Preemption
 from ....sim.record import Record
 from ....sim.scenario import Failed, Scenario, Unknown
@@ -27,13 +27,13 @@ from ..changes.tracer import Function
 from ..questions.errors import CUT_SHORT, list_first_errors
 from ..questions.question import QuestionError
 from ..races.files import is_observed, shorten_path
-from ..spans.choice import Choice, choose_trees
+from ..spans.choice import Choice, choose_trees, find_observing_causes
 from ..spans.recorder import is_subject
 from ..spans.rows import Formatter
 from ..spans.span import Span
-from ..wrong_answer import find_wrong_answer, locate_wrong_answer
 from .excerpt import read_excerpt
 from .facts import FactInquiry, Site
+from .stalls import find_stalled_call
 
 __all__ = ["TracedRun", "examine_code"]
 
@@ -57,8 +57,6 @@ _PLACES, _PLACES_AFTER_REQUESTS = 4, 2
 """The most places of a crash or a stall, which they explain, and of any other failure, whose requests need the room."""
 _PER_KIND = 2
 """The places of one kind that come before those of the next kind."""
-_OTHER_FUNCTIONS = 60
-"""The most names of further functions that ran.  A longer list would not narrow the search for the fault."""
 
 
 class Fact(NamedTuple):
@@ -73,7 +71,7 @@ class Fact(NamedTuple):
 class TracedRun(NamedTuple):
     """A run whose code was traced.  `trees` concern the failure, the most direct first.
 
-    `other_trees` are the other calls and the rare requests.
+    `other_trees` are the other calls and the rare requests.  `observed` has the causes of the evidence's observations.
     """
 
     record: Record
@@ -81,6 +79,7 @@ class TracedRun(NamedTuple):
     formatter: Formatter
     trees: list[Choice]
     other_trees: list[Choice]
+    observed: set[Span]
 
 
 def examine_code(record: Record, scenario: type[Scenario], end: float, stop: Callable[[], bool]) -> tuple[Story, TracedRun | None]:
@@ -94,8 +93,8 @@ def examine_code(record: Record, scenario: type[Scenario], end: float, stop: Cal
     except QuestionError:
         return Story(), None
     examiner = _Examiner(record, inquiry)
-    begins_with_places = examiner.is_crash_or_stall()
-    if begins_with_places:
+    is_crash_or_stall = examiner.is_crash_or_stall()
+    if is_crash_or_stall:
         chosen = examiner.choose_places(_ORDER, _PLACES)
     else:
         is_assertion = record.failure.evidence is not None and record.failure.evidence.category == "crash"
@@ -109,49 +108,20 @@ def examine_code(record: Record, scenario: type[Scenario], end: float, stop: Cal
     related, others = choose_trees(judged, inquiry)
     formatter = Formatter(inquiry, traced)
     requests, other_requests = formatter.list_requests(related + others)
-    if not begins_with_places or not places:
-        answer = find_wrong_answer(judged)
-        request = inquiry.causes.messages[answer.index].request if answer and answer.index in inquiry.causes.messages else None
-        roots = [choice.root for choice in related + others]
-        for root in ([root for root in roots if root.kind != "start"] or roots)[:1]:
-            last = [step for step in root.walk() if step.kind == "request" and root.kind == "call" and not begins_with_places][-1:]
-            places += _list_functions([request, root] if request else [*last, root], places)
-    named = {place.function for place in places if place.kind != "request"} | {name for row in requests for name in row.functions}
     story = Story(
         notes=inquiry.describe_limit(),
         exceptions=list_first_errors(inquiry, traced),
         places=tuple(places),
         requests=tuple(requests),
         other_requests=other_requests,
-        other_functions=tuple(name for name in inquiry.list_own_functions(judged) if name not in named)[:_OTHER_FUNCTIONS],
         request_notes=tuple(formatter.list_notes()),
-        begins_with_places=begins_with_places,
-        wrong_answer=locate_wrong_answer(judged),
     )
-    if begins_with_places or not related:  # such evidence often names no call
+    if find_stalled_call(record) is not None:  # the other calls that have checked the system only repeat that one
+        last_action = max((action.at for action in record.schedule.actions), default=0.0)
+        others = [choice for choice in others if choice.root.kind != "call" or choice.root.time <= last_action]
+    if is_crash_or_stall or not related:  # such evidence often names no call
         related, others = related + others, []
-    return story, TracedRun(traced, inquiry, formatter, related, others)
-
-
-def _list_functions(causes: Iterable[Span], others: Sequence[CodePlace]) -> list[CodePlace]:
-    """Return the functions of the first cause that has any.  The user's own come first.
-
-    Those of a request begin with the last call, which is nearest to the answer.  Those of a client begin with the callee of its operation.
-    """
-    for cause in causes:
-        calls = [span.seen.call for span in cause.walk() if span.seen is not None and not span.is_idle]
-        calls = calls[1:] + calls[:1] if cause.kind == "call" else calls[::-1]
-        places: dict[str, CodePlace] = {}
-        for call in sorted(
-            calls, key=lambda call: (is_installed(call.function.code.co_filename), call.function.code.co_name == "__init__")
-        ):
-            source, name = call.function.locate(call.function.code.co_firstlineno), call.function.name
-            statement = linecache.getline(source.file, source.line).strip()
-            fact = f"ran for the {cause.kind} at {seconds(cause.time)}"
-            places.setdefault(name, CodePlace(name, source, statement, call.host, (fact,), call=call.number, kind="request"))
-        if places:
-            return [place for name, place in places.items() if all(name != other.function for other in others)]
-    return []
+    return story, TracedRun(traced, inquiry, formatter, related, others, set(find_observing_causes(judged, inquiry)))
 
 
 class _Examiner:
@@ -204,10 +174,14 @@ class _Examiner:
     def list_exception_facts(self) -> Iterator[Fact]:
         """Yield the functions that a new exception has left, the handlers of a cancellation, and the cleanups that were cut short."""
         cancellations = {(host, strike.time) for strike in self._record.strikes if strike.cancelled for host in strike.hosts}
+        clients = {span.host for span in self._inquiry.causes.spans if span.kind == "call"}
         for flight in self._inquiry.list_kinds(self._record):
             if issubclass(flight.kind, Failed | Unknown | BaseExceptionGroup):  # these only pass an outcome on
                 continue
             if flight.is_internal() and not self._record.strikes:
+                continue
+            is_outcome = flight.row.host in clients and flight.end.action == "escaped from" and len(flight.stack) == 1
+            if is_outcome and issubclass(flight.kind, Exception):  # the row of its call has it
                 continue
             row, stack = flight.row, self._locate(flight.row.host, *flight.stack, has_raised=True)
             when = seconds(row.time)
@@ -235,7 +209,8 @@ class _Examiner:
             if not stacks or frame.depth <= stacks[-1][-1].depth:
                 stacks.append([])
             stacks[-1].append(frame)
-        stacks.sort(key=lambda frames: ("resource", "other", "task").index(frames[0].awaits))
+        chained = {frames[0].host for frames in stacks if frames[0].awaits == "task"}  # a chain of waits ends on such a host
+        stacks.sort(key=lambda frames: (("resource", "other", "task").index(frames[0].awaits), frames[0].host not in chained))
         kind = "stall"
         for frames in stacks:
             host = frames[0].host

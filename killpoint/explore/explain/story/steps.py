@@ -1,11 +1,13 @@
-"""Find the steps that the timeline of a failure may show.  They are chosen by the data that went wrong, without weights."""
+"""Find the steps that the timeline of a failure may show, each with its cause.  They are chosen by the data that went wrong."""
 
 from __future__ import annotations
 
+import re
+from collections import Counter
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from enum import IntEnum, auto
 from functools import cached_property
-from itertools import chain, groupby
+from itertools import groupby
 from math import inf
 from typing import NamedTuple
 
@@ -13,13 +15,13 @@ from msgspec.structs import replace
 
 from ....properties._support.phrases import join_first, join_with_and
 from ....report.diagrams.spacetime_data import evidence_items
-from ....report.failures.story import SourceLine, TimelineRow
+from ....report.failures.story import StoryRow
 from ....report.failures.tracebacks import fold_tracebacks
-from ....report.formatting import event_text, value_text
-from ....report.wire import Entry
+from ....report.formatting import event_text, seconds, short, value_text
+from ....report.wire import Entry, read_http_requests
 from ....sim.base.frames import is_installed
 from ....sim.fault import AT_ONCE
-from ....sim.record import DEATHS, LogLine
+from ....sim.record import DEATHS, LogLine, is_stall
 from ....sim.recording import is_error_row
 from ....sim.recording.trace import TraceEvent
 from ..changes.recorder import Change, Decision, Effect, Output
@@ -27,14 +29,18 @@ from ..items import count_words
 from ..questions.errors import Flight, list_new_errors
 from ..spans.span import Span
 from ..wrong_answer import find_wrong_answer, locate_wrong_answer
-from .details import READS, describe_effect, weigh_effects
+from .context import Context
+from .details import concerns_failure, describe_event, list_messages
+from .effects import READS, describe_effect, find_last_touch, find_unsynced, list_effects
 from .functions import SourceChooser
 from .places import TracedRun
-from .selection import LAST_TOUCH, UNSYNCED, Context
+from .roles import describe_role_changes
 from .statements import is_write, list_statements
 
-__all__ = ["Reason", "Step", "StepFinder"]
+__all__ = ["RARE", "Reason", "Step", "StepFinder"]
 
+RARE = 4
+"""The most occurrences of an unrelated step that the long form still shows."""
 _BACKGROUND = 3000
 """The last requests outside of the failure's trees whose text is read.  Decoding one takes about 0.1 ms."""
 _LOGS = 500
@@ -43,16 +49,19 @@ _LAST_LOGS = 2
 """The lines of the program's own log before the violation that are context."""
 _OUTPUT = ("print", "stderr")
 """The levels of the lines that are not log records."""
+_DEPRECATION = re.compile(r"\w*(?:Deprecat|Future)\w*Warning\b")
 _FILES = 3
 """The most files in a row: a database, its journal and their folder."""
 
 
 class Reason(IntEnum):
-    """Why a step is shown.  From `TREE` on, the steps are context."""
+    """Why a step is shown.  From `TREE` on, the steps are context.  From `RELATED` on, only the long form has them."""
 
     VIOLATION = auto()
+    SHARED_ROLE = auto()
+    """A change of role by which two hosts lead the same term."""
     REMOVAL = auto()
-    """A write that removes a value of the evidence."""
+    """A write that removes a value of the evidence, or the last one that touches a lost value."""
     WRITE = auto()
     """Another write or a lost message with such a value."""
     KEY_WRITE = auto()
@@ -68,13 +77,16 @@ class Reason(IntEnum):
     OTHER_TREE = auto()
     """A step of another call or a rare request.  A shrunk failure needs all of its calls."""
     REPEAT = auto()
+    RELATED = auto()
+    """Another event of the evidence, the end of a fault, a delay, or the trouble of a connection on which the failure can depend."""
+    OTHER = auto()
 
 
 class Step(NamedTuple):
     """A row, with the root of the chosen request tree that has it."""
 
     reason: Reason
-    row: TimelineRow
+    row: StoryRow
     root: Span | None = None
 
 
@@ -97,6 +109,11 @@ def _find_echoes(logs: Iterable[LogLine]) -> Iterator[int]:
                 yield log.index
 
 
+def _identify(effect: Effect) -> Hashable:
+    """Return a key that the repeats of an effect share.  Three frames distinguish the callers of a helper."""
+    return effect.key if isinstance(effect, Decision) else effect.stack[:3]
+
+
 def _is_own(span: Span) -> bool:
     """Return True if the innermost line of a span is the user's."""
     return bool(span.stack) and not is_installed(span.stack[0].file)
@@ -108,15 +125,21 @@ def _repeats_call(request: Span) -> bool:
     return cause is not None and cause.kind == "call" and sum(step.kind == "request" for step in cause.walk()) == 1
 
 
+def _is_disconnect(flight: Flight, cause: Span) -> bool:
+    """Return True if a handler has caught the end of its stream after it had answered the last request."""
+    is_end = issubclass(flight.kind, EOFError) or flight.row.kind == "EndOfStream"
+    return is_end and flight.is_caught and cause.answer is not None and cause.answer.index <= flight.index
+
+
 class StepFinder:
-    """Finds the steps of a run that have a reason.
+    """Finds the steps of a run.  Unless it `is_complete`, it skips the frequent changes and decisions that have no reason.
 
     Attributes:
         roots: The position of the root of each tree, those that concern the failure first.
     """
 
-    def __init__(self, context: Context, traced: TracedRun | None) -> None:
-        self._context, self._traced = context, traced
+    def __init__(self, context: Context, traced: TracedRun | None, *, is_complete: bool) -> None:
+        self._context, self._traced, self._is_complete = context, traced, is_complete
         self._end = context.trace[-1].index
         self._operations = {operation.invoked: operation.id for operation in context.record.history.operations}
         related, others = (traced.trees, traced.other_trees) if traced else ([], [])
@@ -130,16 +153,18 @@ class StepFinder:
         self._causes = traced.inquiry.causes.spans if traced else []
         messages = [span for span in dict.fromkeys(self._messages.values()) if traced and not traced.formatter.is_set_up(span)]
         self._chooser = SourceChooser(messages, self._causes, {operation.function for operation in context.record.history.operations})
-        self._answer = find_wrong_answer(context.record)
+        self._answer = None if is_stall(context.record) else find_wrong_answer(context.record)
+        self._reactions: dict[Span, str] = {}
 
     def list_steps(self) -> list[Step]:
         """Return all steps up to the violation, in no order."""
         entries, carried = list_statements(self._context)
-        steps = [*self._find_events(), *self._find_changes(), *self._find_writes(), *self._find_decision()]
-        steps += [*self._find_statements(entries, carried), *self._find_logs(), *self._find_lost_data()]
+        steps = [*self._find_events(), *self._find_changes(), *self._find_writes(), *self._find_decisions()]
+        steps += [*self._find_statements(entries, carried), *self._find_logs(), *self._find_connections()]
         if self._traced is not None:
             steps += self._find_requests(self._traced, {entry.row.server for entry in entries})
             steps += self._find_errors(self._traced)
+        steps += (Step(Reason.OTHER, row) for row in list_messages(self._context, has_requests=self._traced is not None))
         # Of the elections before the first action, only the result matters.
         early = [step for step in steps if step.reason is Reason.ROLE and step.row.index < self._context.first_action][:-1]
         return [step for step in steps if step.row.index <= self._end and step not in early]
@@ -152,65 +177,85 @@ class StepFinder:
         """Return True if a span is in a tree that concerns the failure."""
         return self._find_root(span) in self._related
 
-    def _make_step(self, reason: Reason | None, row: TimelineRow, span: Span | None, stack: Sequence[SourceLine] = ()) -> list[Step]:
-        """Return the step of a row with its call and its functions.  Without a reason, return it only if it is in a chosen tree."""
+    def _make_step(self, reason: Reason | None, row: StoryRow, span: Span | None) -> Step:
+        """Return the step of a row with its cause, its call and its functions.  Without a reason, its tree gives it one."""
         root = self._find_root(span)
-        if reason is None and root is None:
-            return []
-        reason = reason or (Reason.TREE if root in self._related else Reason.OTHER_TREE)
-        outermost = span.list_causes()[-1] if span else None
-        operation = self._operations.get(outermost.index) if outermost and outermost.kind == "call" else None
-        sources = row.sources or self._chooser.choose(stack or (span.stack if span else ()))
-        return [Step(reason, replace(row, operation=operation, sources=sources), root)]
+        if reason is None and root is not None:
+            reason = Reason.TREE if root in self._related else Reason.OTHER_TREE
+        sources = row.sources or self._chooser.choose(row.stack or (span.stack if span else ()))
+        row = replace(row, sources=sources, stack=row.stack or self._context.find_stack(next(iter(row.events), -1)))
+        if span is not None and span.cause is not None:
+            outermost = span.list_causes()[-1]
+            operation = self._operations.get(outermost.index) if outermost.kind == "call" else None
+            row = replace(row, operation=operation, cause=span.cause.index, reaction=self._describe_cause(span.cause))
+        return Step(reason or Reason.OTHER, row, root)
+
+    def _describe_cause(self, cause: Span) -> str:
+        """Return a phrase for the request on which a host acted, or "" for a call or a start."""
+        if cause.kind != "request" or self._traced is None:
+            return ""
+        if cause not in self._reactions:
+            self._reactions[cause] = f"on {cause.sender}'s {short(self._traced.formatter.describe_cause(cause).text, 80)}"
+        return self._reactions[cause]
 
     def _find_events(self) -> Iterator[Step]:
-        """Yield the event at which the violation shows, the restarts, and the changes of role."""
+        """Yield the event at which the violation shows, the restarts, the changes of role, and the details of `describe_event`."""
         _, decisive = evidence_items(self._context.record, self._context.trace)
-        roles: dict[str | None, object] = {}
+        roles = describe_role_changes(self._context.trace)
         deaths: dict[str | None, float] = {}
+        struck: dict[int | None, float] = {strike.index: strike.time for strike in self._context.record.strikes}
         starts = {cause.index: cause for cause in self._causes if cause.kind == "start"}
         for event in self._context.trace:
-            row = TimelineRow(event.time, event.index, event.host or "", "event", "")
+            row = StoryRow(event.time, event.index, event.host or "", "event", "", events=(event.index,))
             span = self._outputs.get(event.index)
             if event.kind == "crash":
                 text = f"crashes with {value_text(event.detail.get('error'), 160)}"
                 yield Step(Reason.VIOLATION, replace(row, text=text, mark="fails" if event.index in self._context.named else ""))
             elif decisive is not None and event is decisive.event and event.kind == "observe":
-                yield from self._make_step(Reason.VIOLATION, replace(row, text=f"reports {event_text(event)}", mark="wrong"), span)
+                yield self._make_step(Reason.VIOLATION, replace(row, text=f"reports {event_text(event)}", mark="wrong"), span)
             elif event.kind in DEATHS:
                 deaths[event.host] = event.time
             elif event.kind == "restart" and event.time - deaths.get(event.host, -inf) < 2 * AT_ONCE:
                 continue  # the row of the fault has the same time, and says how short it was
             elif event.kind in ("restart", "rollback"):
-                text = "restarts" if event.kind == "restart" else "gets its old disk"
+                text = "restarts" if event.kind == "restart" else f"gets back its disk of {seconds(struck.get(event.cause, 0.0))}"
                 sources = self._chooser.choose_for_work(starts[event.index]) if event.index in starts else ()
                 yield Step(Reason.RESTART, replace(row, kind="restart", text=text, sources=sources))
             elif event.kind == "exit" and "error" in event.detail:
                 yield Step(Reason.ERROR, replace(row, kind="error", text=f"exits and will be restarted: {event.detail['error']}"))
-            elif event.kind == "observe" and "role" in event.detail:
-                if roles.setdefault(event.host, event.detail["role"]) != event.detail["role"]:
-                    term = f" in term {value_text(event.detail['term'])}" if "term" in event.detail else ""
-                    text = f"reports the role {value_text(event.detail['role'])}{term}"
-                    yield from self._make_step(Reason.ROLE, replace(row, kind="role", text=text), span)
-                roles[event.host] = event.detail["role"]
+            elif event.index in roles:
+                text, is_shared = roles[event.index]
+                yield self._make_step(Reason.SHARED_ROLE if is_shared else Reason.ROLE, replace(row, kind="role", text=text), span)
+            elif (detail := describe_event(event)) is not None:
+                is_related = event.index in self._context.named or detail.kind in ("connection", "event") or event.detail.get("delay")
+                yield self._make_step(Reason.RELATED if is_related else Reason.OTHER, detail, span)
 
     @cached_property
     def _effects(self) -> list[tuple[Effect, Reason | None]]:
         """The recorded effects that are worth showing, each with its reason if it moves an item."""
         context, items = self._context, self._context.items
+        shown = list_effects(context)
+        touches = {find_last_touch(context, shown, item) for item in items.lost}
+        unsynced = find_unsynced(context.trace)
         effects = []
-        for place, detail in enumerate(weigh_effects(context, context.recording) if context.recording else ()):
-            moves = items.moves.get(place, {})
+        for place, (effect, moves) in enumerate(shown):
             reason = None
-            if detail.topic == LAST_TOUCH or any(moves.get(value, 0) < 0 for value in items.values):
+            if place in touches or any(moves.get(value, 0) < 0 for value in items.values):
                 reason = Reason.REMOVAL
             elif moves:
                 reason = self._rate_write(moves)
-            elif detail.topic == UNSYNCED:
+            elif isinstance(effect, Output) and effect.index in unsynced:
                 reason = Reason.RESTART
-            if detail.kind:
-                effects.append((detail.effect, reason))
+            effects.append((effect, reason))
         return effects
+
+    @cached_property
+    def _visits(self) -> Counter[Hashable]:
+        """How often each line has had each of its effects."""
+        return Counter(_identify(effect) for effect, _ in self._effects)
+
+    def _is_wanted(self, effect: Effect) -> bool:
+        return self._is_complete or self._visits[_identify(effect)] <= RARE
 
     def _rate_write(self, carried: Iterable[int | str]) -> Reason:
         """Return the reason for a write that carries some items."""
@@ -231,10 +276,10 @@ class StepFinder:
             is_blamed = effect.host in blamed and effect.index >= self._context.first_action and not is_timer
             if reason is None and (is_blamed or (span is not None and span in self._triggers)):
                 reason = Reason.TREE
-            if reason is None and self._find_root(span) is None:
+            if reason is None and self._find_root(span) is None and not self._is_wanted(effect):
                 continue
-            row = TimelineRow(effect.time, effect.index, effect.host, "change", describe_effect(effect, ""))
-            yield from self._make_step(reason, row, span, effect.stack)
+            row = StoryRow(effect.time, effect.index, effect.host, "change", describe_effect(effect), stack=effect.stack)
+            yield self._make_step(reason, row, span)
 
     def _find_writes(self) -> Iterator[Step]:
         """Yield the disk operations.  Those of one line are one step, because a commit of SQLite takes ten."""
@@ -263,34 +308,42 @@ class StepFinder:
                 calls = list(dict.fromkeys(str(event.detail["operation"]) for event in series))
                 text = f"{join_with_and(calls)} {join_first(paths, _FILES, ', ')}"
             else:
-                text = describe_effect(recorded[first.index][0], "") if first.index in recorded else event_text(first)
+                text = describe_effect(recorded[first.index][0]) if first.index in recorded else event_text(first)
             stacks = [self._outputs[each.index].stack for each in series if each.index in self._outputs]
             sources = self._chooser.choose_for_disk(stacks) if stacks else ()
-            row = TimelineRow(first.time, first.index, str(first.host), "disk", text.strip(), sources=sources)
-            yield from self._make_step(reason, row, span)
+            row = StoryRow(first.time, first.index, str(first.host), "disk", text.strip(), sources=sources)
+            yield self._make_step(reason, replace(row, events=tuple(event.index for event in series)), span)
 
-    def _find_decision(self) -> list[Step]:
-        """Return the last condition that a host has tested between the request and its wrong answer."""
-        if self._answer is None:
-            return []
+    def _find_decisions(self) -> Iterator[Step]:
+        """Yield the decisions.  The last condition that a host has tested between the request and its wrong answer is context."""
+        decisions = [effect for effect, _ in self._effects if isinstance(effect, Decision)]
         host, asked = locate_wrong_answer(self._context.record) or ("", inf)
-        tested = [effect for effect, _ in self._effects if isinstance(effect, Decision) and effect.condition]
-        for last in [each for each in tested if each.host == host and each.time >= asked and each.index < self._answer.index][-1:]:
-            row = TimelineRow(last.time, last.index, host, "decision", describe_effect(last, ""), sources=last.stack[:1])
-            return self._make_step(Reason.TREE, row, self._messages.get(self._answer.index))
-        return []
+        answered = self._answer.index if self._answer else 0
+        tested = [each for each in decisions if each.condition and each.host == host and each.time >= asked and each.index < answered]
+        for decision in decisions:
+            is_last = bool(tested) and decision is tested[-1]
+            if is_last or self._is_wanted(decision):
+                text, stack = describe_effect(decision), decision.stack
+                row = StoryRow(decision.time, decision.index, decision.host, "decision", text, sources=stack[:1], stack=stack)
+                yield self._make_step(Reason.TREE, row, self._messages.get(answered)) if is_last else Step(Reason.OTHER, row)
 
     def _find_statements(self, entries: Sequence[Entry], carried: Mapping[Entry, Iterable[str]]) -> Iterator[Step]:
         """Yield the SQL statements and Redis commands.  A key that the failure's own statements name counts as a key of the evidence."""
         spans = {entry: self._messages.get(entry.exchange.sent.index) for entry in entries if entry.exchange and entry.exchange.sent}
         keys = {key for entry, span in spans.items() if entry.exchange and self._is_related(span) for key in entry.exchange.keys}
+        writes = [entry for entry in entries if entry in carried and is_write(entry)]
+        removals = {item: entry for entry in writes for item in self._context.items.lost if str(item) in carried[entry]}.values()
         for entry in entries:
             exchange, shown = entry.exchange, entry.row
-            if entry.routine:
-                continue
             reason = None
-            if entry.changes_role:
+            if entry.routine:
+                if not self._is_complete:
+                    continue
+                reason = Reason.OTHER
+            elif entry.changes_role:
                 reason = Reason.ROLE
+            elif entry in removals:
+                reason = Reason.REMOVAL
             elif entry in carried:
                 reason = self._rate_write(carried[entry]) if is_write(entry) else Reason.READ
             elif entry.has_trouble and (self._is_related(spans.get(entry)) or exchange is None):
@@ -300,8 +353,8 @@ class StepFinder:
             outcome = shown.result
             if outcome and shown.kind != "wait":
                 outcome = f"-> {exchange.outcome if exchange and exchange.outcome else outcome}"
-            row = TimelineRow(shown.time, int(entry.position), entry.host, "statement", shown.text, (shown.server,), outcome)
-            yield from self._make_step(reason, row, spans.get(entry))
+            row = StoryRow(shown.time, int(entry.position), entry.host, "statement", shown.text, (shown.server,), outcome)
+            yield self._make_step(reason, replace(row, events=entry.list_events(), is_statement=True), spans.get(entry))
 
     def _find_requests(self, traced: TracedRun, servers: set[str]) -> Iterator[Step]:
         """Yield the requests and messages, and the answers that another call has taken."""
@@ -310,6 +363,7 @@ class StepFinder:
         lost = {self._context.trace[flight.start].index for flight in self._context.flights if flight.why}
         wrong = self._messages.get(self._answer.index) if self._answer else None
         misanswered = wrong.request if wrong else None
+        attempts = {request.sent.index: request.attempt for request in read_http_requests(self._context.trace)}
         for place, span in enumerate(requests):
             root = self._find_root(span)
             if formatter.is_set_up(span) or (root is None and place < len(requests) - _BACKGROUND):
@@ -319,32 +373,40 @@ class StepFinder:
             reason = None
             if not lost.isdisjoint([*span.sends, *(span.answer.sends if span.answer else ())]):
                 reason = Reason.WRITE if has_item or (root in self._related and span.cause is root) else None
-            elif span is misanswered or (root in self._related and (has_item or span.cause is root) and not _repeats_call(span)):
+            elif span is misanswered or not traced.observed.isdisjoint((span, span.cause)):
+                reason = Reason.READ  # such as a revocation, which the evidence names by its observation
+            elif root in self._related and (has_item or span.cause is root) and not _repeats_call(span):
                 reason = Reason.READ
-            row = TimelineRow(span.time, span.index, span.sender, "request", described.text, (span.host,), described.outcome)
+            attempt = attempts.get(span.sends[0], 1)
+            text = f"{described.text} (attempt {attempt})" if attempt > 1 else described.text
+            row = StoryRow(span.time, span.index, span.sender, "request", text, (span.host,), described.outcome, events=tuple(span.sends))
             if reason is not None or root is not None:
-                sources = self._chooser.choose_for_request(span, is_whole_call=_repeats_call(span))
-                yield from self._make_step(reason, replace(row, sources=sources), span)
+                row = replace(row, sources=self._chooser.choose_for_request(span, is_whole_call=_repeats_call(span)))
+            yield self._make_step(reason, row, span)
         for span in (step for root in self.roots if root for step in root.walk() if step.kind == "read"):
-            row = TimelineRow(span.time, span.index, span.host, "request", formatter.describe_read(span))
-            yield from self._make_step(Reason.WRITE, row, span)
+            row = StoryRow(span.time, span.index, span.host, "request", formatter.describe_read(span))
+            yield self._make_step(Reason.WRITE, row, span)
 
-    def _find_lost_data(self) -> Iterator[Step]:
-        """Yield the writes to a connection that its peer never reads.  The sender often gets no error for them."""
+    def _find_connections(self) -> Iterator[Step]:
+        """Yield the rows of troubled connections.  A write that the peer never reads comes first, because its sender gets no error."""
         values = self._context.items.values
-        for topic, lost, data in chain.from_iterable(self._context.connections):
-            if topic == "lost":
-                has_value = any(count_words(value, data.decode(errors="replace")) for value in values)
-                span = next(filter(None, map(self._messages.get, lost.events)), None)
-                row = TimelineRow(lost.time, lost.index, lost.host, "event", lost.text)
-                yield from self._make_step(Reason.WRITE if has_value else None, row, span)
+        for rows in self._context.connections:
+            is_related = concerns_failure(self._context, rows)
+            for topic, row, data in rows:
+                span = next(filter(None, map(self._messages.get, row.events)), None) if topic == "lost" else None
+                if topic == "lost" and any(count_words(value, data.decode(errors="replace")) for value in values):
+                    yield self._make_step(Reason.WRITE, row, span)
+                elif self._find_root(span) is not None:
+                    yield self._make_step(None, row, span)
+                elif is_related or self._is_complete:
+                    yield self._make_step(Reason.RELATED if is_related else Reason.OTHER, row, span)
 
     def _find_errors(self, traced: TracedRun) -> Iterator[Step]:
         """Yield the new exceptions that a host has swallowed, unless it worked for an unrelated call."""
         kinds = {(flight.row.kind, flight.row.origin): flight for flight in list_new_errors(traced.inquiry, traced.record)}
         for flight, cause, stack in traced.inquiry.errors.values():
             kind = kinds.get((flight.row.kind, flight.row.origin))
-            if kind is None or not self._is_swallowed(flight):
+            if kind is None or not self._is_swallowed(flight) or _is_disconnect(flight, cause):
                 continue
             is_background = cause.list_causes()[-1].kind != "call" and flight is kind and flight.index > self._context.first_action
             if not (self._is_related(cause) or flight.ends_loop or is_background):
@@ -353,10 +415,11 @@ class StepFinder:
             verb = "raises" if flight.end.action == "escaped from" else "catches"
             text = f"{verb} {error}{', and its loop ends' if flight.ends_loop else ''}"
             sources = tuple({line.function: line for line in (flight.row.origin, flight.end.source) if line is not None}.values())
-            row = TimelineRow(flight.row.time, flight.index, flight.row.host, "error", text, sources=sources)
+            row = StoryRow(flight.row.time, flight.index, flight.row.host, "error", text, sources=sources, stack=sources[:1])
             # A server or a pool handles many exceptions in tasks of its own, mostly those of peers that have left.
             is_routine = all(is_installed(line.file) for line in stack) and flight.is_caught and not flight.ends_loop
-            yield from self._make_step(Reason.TREE if is_routine else Reason.ERROR, row, cause)
+            step = Span("error", cause.host, row.time, row.index, cause)
+            yield self._make_step(Reason.TREE if is_routine else Reason.ERROR, row, step)
 
     def _is_swallowed(self, flight: Flight) -> bool:
         """Return False for an exception that ends a call, and for one that a package catches in the function that raised it."""
@@ -370,19 +433,20 @@ class StepFinder:
         """Yield the logged errors and warnings, and the last lines that the program itself has logged."""
         logs = [log for log in self._context.record.logs if log.index <= self._end][-_LOGS:]
         echoes = set(_find_echoes(logs))
+        usual = {log.text for log in self._context.record.logs if log.index < self._context.first_action}  # a restart repeats them
         others: list[Step] = []
         for log in _join_rows(row for row in fold_tracebacks(logs) if row.index not in echoes):
             span = self._outputs.get(log.index)
             text = f"prints {log.text}" if log.level in _OUTPUT else f"logs {log.level}: {log.text}"
-            row = TimelineRow(log.time, log.index, log.host, "log", text)
+            row = StoryRow(log.time, log.index, log.host, "log", text, events=(log.index,))
             is_unrelated = span is not None and span.list_causes()[-1].kind == "call" and not self._is_related(span)
             is_own = span is None or _is_own(span)
             if log.level in ("error", "critical") or is_error_row(log.text):
-                yield from self._make_step(Reason.REPEAT if is_unrelated else Reason.ERROR, row, span)
-            elif log.index < self._context.first_action:
+                yield self._make_step(Reason.REPEAT if is_unrelated else Reason.ERROR, row, span)
+            elif log.index < self._context.first_action or _DEPRECATION.search(log.text) or (log.level == "warning" and log.text in usual):
                 continue
             elif log.level == "warning":
-                yield from self._make_step(Reason.ERROR if self._is_related(span) else Reason.TREE, row, span)
+                yield self._make_step(Reason.ERROR if self._is_related(span) else Reason.TREE, row, span)
             elif is_own and log.level != "stderr":
-                others += self._make_step(Reason.TREE, row, span)
+                others.append(self._make_step(Reason.TREE, row, span))
         yield from others[-_LAST_LOGS:]

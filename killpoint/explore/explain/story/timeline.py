@@ -1,27 +1,31 @@
 """Join the equal steps of a failure, and rank them for the timeline.
 
 Each step has a `Reason`.  The reasons take turns, so that none fills the report alone.  The steps of one reason are taken from both
-ends, because the first write and the last often explain those in between.
+ends, because the first write and the last often explain those in between.  The further steps of the long form follow, the
+rarest first.
 """
 
 from __future__ import annotations
 
+import re
 from bisect import bisect_right
-from collections import defaultdict
-from collections.abc import Hashable, Iterable, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Hashable, Iterable, Mapping, Sequence
 
 from msgspec.structs import replace
 
-from ....report.failures.story import TimelineRow
+from ....report.failures.story import StoryRow
 from ....report.formatting import clean
+from ..spans.span import Span
+from .context import Context
 from .places import TracedRun
-from .selection import Context
-from .steps import Reason, Step, StepFinder
+from .steps import RARE, Reason, Step, StepFinder
 
 __all__ = ["choose_steps"]
 
-_MOST_STEPS = 40
-"""More steps than a report has lines."""
+_MOST_STEPS, _MOST_DETAILS = 40, 20
+"""More steps than a short report has lines, and the further steps of the long form."""
+_NUMBERED = re.compile(r"[\w.-]*\d[\w.-]*")
 _LAST_REPEATS = 2
 """The last steps of one shape that keep their reason, besides the first.  Three attempts show a pattern."""
 _TOGETHER = 0.05
@@ -32,10 +36,24 @@ _TEXT = 600
 """The most characters of a text.  A row wraps to at most four lines."""
 
 
-def choose_steps(context: Context, traced: TracedRun | None) -> tuple[TimelineRow, ...]:
-    """Return the ranked steps of a failure, masked.  Without `traced`, they lack their calls, and there are no requests or exceptions."""
-    finder = StepFinder(context, traced)
-    steps = _demote_repeats(_join_equal(finder.list_steps(), context))
+def choose_steps(context: Context, traced: TracedRun | None, *, is_complete: bool) -> list[StoryRow]:
+    """Return the ranked steps of a failure, masked.  Without `traced`, they lack their causes, and there are no requests or exceptions."""
+    finder = StepFinder(context, traced, is_complete=is_complete)
+    found = finder.list_steps()
+    steps = _demote_repeats(_join_equal([step for step in found if step.reason < Reason.RELATED], context))
+    rows = []
+    for (reason, row, _), rank in zip(steps, _rank_steps(steps, finder.roots), strict=True):
+        if reason is Reason.VIOLATION:
+            rows.append(row)
+        elif rank <= _MOST_STEPS or is_complete:
+            rows.append(replace(row, rank=rank, is_context=reason >= Reason.TREE, is_detail=rank > _MOST_STEPS))
+    details = _order_details([step for step in found if step.reason >= Reason.RELATED], context, is_complete=is_complete)
+    rows += [replace(row, rank=rank, is_context=True, is_detail=True) for rank, row in enumerate(details, len(steps) + 1)]
+    return [replace(row, text=clean(row.text, _TEXT), outcome=clean(row.outcome, _TEXT), reaction=clean(row.reaction)) for row in rows]
+
+
+def _rank_steps(steps: Sequence[Step], roots: Mapping[Span | None, int]) -> list[int]:
+    """Return the rank of each step, from 1."""
     series: defaultdict[Hashable, list[int]] = defaultdict(list)
     for place, (reason, _, root) in enumerate(steps):
         series[reason, root if reason in (Reason.TREE, Reason.OTHER_TREE) else None].append(place)
@@ -44,15 +62,23 @@ def choose_steps(context: Context, traced: TracedRun | None) -> tuple[TimelineRo
         for earlier, place in enumerate(places):
             reason, _, root = steps[place]
             turn = min(2 * (len(places) - 1 - earlier), 2 * earlier + 1)
-            keys[place] = max(reason, Reason.ROLE), turn, reason, finder.roots.get(root, len(finder.roots))
+            keys[place] = max(reason, Reason.ROLE), 0 if reason is Reason.SHARED_ROLE else turn, reason, roots.get(root, len(roots))
     ranks = {place: rank for rank, place in enumerate(sorted(keys, key=keys.__getitem__), 1)}
-    rows = []
-    for place, (reason, row, _) in enumerate(steps):
-        rank = 0 if reason is Reason.VIOLATION else ranks[place]
-        if rank <= _MOST_STEPS:
-            text, outcome = clean(row.text, _TEXT), clean(row.outcome, _TEXT)
-            rows.append(replace(row, text=text, outcome=outcome, rank=rank, is_context=reason >= Reason.TREE))
-    return tuple(rows)
+    return [ranks[place] for place in range(len(steps))]
+
+
+def _order_details(steps: Sequence[Step], context: Context, *, is_complete: bool) -> list[StoryRow]:
+    """Return the related steps, and then the rarest and latest.  Those before the first action come last, because every run has them."""
+
+    def identify(row: StoryRow) -> Hashable:
+        words = row.stack[:3] if row.kind == "change" else _NUMBERED.sub("#", f"{row.text} {row.outcome}")
+        return row.kind, row.sources, words
+
+    counts = Counter(identify(step.row) for step in steps)
+    wanted = [step for step in steps if is_complete or step.reason is Reason.RELATED or counts[identify(step.row)] <= RARE]
+    joined = _join_equal(wanted, context)
+    joined.sort(key=lambda step: (step.reason, step.row.index < context.first_action, counts[identify(step.row)], -step.row.index))
+    return [step.row for step in (joined if is_complete else joined[:_MOST_DETAILS])]
 
 
 def _join_equal(steps: Iterable[Step], context: Context) -> list[Step]:
@@ -66,7 +92,8 @@ def _join_equal(steps: Iterable[Step], context: Context) -> list[Step]:
         key = bisect_right(bounds, row.index), sender, row.kind, row.text, row.outcome, row.operation, row.sources
         group = latest.get(key, [])
         is_repeat = row.kind != "role" and any((other.row.host, other.row.receivers) == (row.host, row.receivers) for other in group)
-        if not is_repeat and not (group and row.time - group[0].row.time <= _TOGETHER):
+        is_together = bool(group) and (row.kind == "observation" or row.time - group[0].row.time <= _TOGETHER)
+        if not is_repeat and not is_together:
             group = latest[key] = []
             groups.append(group)
         group.append(step)
@@ -75,7 +102,8 @@ def _join_equal(steps: Iterable[Step], context: Context) -> list[Step]:
         hosts = dict.fromkeys(step.row.host for step in group)
         receivers = dict.fromkeys(name for step in group for name in step.row.receivers)
         count = len(group) if len(group) > max(len(hosts), len(receivers)) else 1
-        row = replace(group[0].row, others=tuple(hosts)[1:], receivers=tuple(receivers), count=count)
+        events = tuple(index for step in group for index in step.row.events)
+        row = replace(group[0].row, others=tuple(hosts)[1:], receivers=tuple(receivers), count=count, events=events)
         joined.append(Step(min(step.reason for step in group), row, group[0].root))
     return joined
 

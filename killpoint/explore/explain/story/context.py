@@ -1,0 +1,74 @@
+"""The failing run whose story is told, and the readings of it that several modules need."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import cached_property
+
+from ....properties.history import Operation
+from ....report.failures.story import SourceLine
+from ....report.failures.story_connections import ConnectionRow, describe_connections
+from ....report.messages import Arrow, arrows
+from ....sim.base.frames import is_installed
+from ....sim.record import Record
+from ....sim.recording.trace import TraceEvent
+from ..changes import Change, Recording
+from ..changes.recorder import Output
+from ..items import Items
+
+__all__ = ["Context"]
+
+
+@dataclass
+class Context:
+    """A failing run.  `trace` ends at the violation, and `named` has the events of its evidence."""
+
+    record: Record
+    trace: Sequence[TraceEvent]
+    named: frozenset[int]
+    items: Items
+    recording: Recording | None
+    forgotten: Change | None = None
+    """The last write of a variable whose loss in a restart causes the failure."""
+
+    @cached_property
+    def flights(self) -> list[Arrow]:
+        """The messages of the trace."""
+        return arrows(self.trace)
+
+    @cached_property
+    def callers(self) -> dict[int, str | None]:
+        """The host of each call, by the event that invoked it."""
+        return {event.index: event.host for event in self.trace if event.kind == "invoke"}
+
+    @cached_property
+    def clients(self) -> frozenset[str | None]:
+        """The hosts that make calls."""
+        return frozenset(self.callers.values())
+
+    @cached_property
+    def calls(self) -> list[Operation]:
+        """The calls that the evidence names, or that pass one of the violation's values."""
+        calls = [call for call in self.record.history.operations if call.invoked in self.callers]
+        return [call for call in calls if self.named & {call.invoked, call.completed} or self.items.has_value(call.argument)]
+
+    @cached_property
+    def connections(self) -> list[list[ConnectionRow]]:
+        """The rows of each troubled connection."""
+        return list(describe_connections(self.trace))
+
+    @cached_property
+    def first_action(self) -> int:
+        """The index of the first fault or call, or 0."""
+        return next((event.index for event in self.trace if event.kind in ("strike", "invoke")), 0)
+
+    @cached_property
+    def stacks(self) -> dict[int, tuple[SourceLine, ...]]:
+        """The stack of each event that the hosts' code has caused."""
+        effects = self.recording.effects if self.recording else ()
+        return {effect.event.index: effect.stack for effect in effects if isinstance(effect, Output) and effect.stack}
+
+    def find_stack(self, index: int) -> tuple[SourceLine, ...]:
+        """Return the user's own frames that caused an event, if they were recorded."""
+        return tuple(line for line in self.stacks.get(index, ()) if not is_installed(line.file))

@@ -1,0 +1,120 @@
+"""End the timeline of a stall with one failing call, up to the line at which it waits.
+
+The calls that prove a hang are often probes.  They follow the run and are not in its history, so a further traced run records one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from math import inf
+
+from msgspec.structs import replace
+
+from ....properties.history import Operation
+from ....report.failures.story import Story, StoryRow
+from ....report.formatting import call_text, clean
+from ....sim.base.run_options import Horizon, RunOptions
+from ....sim.record import Record, is_stall
+from ....sim.recording.trace import TraceEvent
+from ....sim.rerun import ObservedTrace
+from ....sim.scenario import Scenario
+from ....sim.world import World
+from ..annotate import find_end
+from ..questions.question import Question, QuestionError
+from ..spans.rows import Formatter
+from ..spans.span import Span
+from .facts import FactInquiry
+from .functions import SourceChooser
+
+__all__ = ["add_stalled_call", "find_stalled_call"]
+
+_REQUESTS = 4
+"""The last different requests of the call that get a row."""
+
+
+def find_stalled_call(record: Record) -> Operation | None:
+    """Return the failing call that the evidence of a stall or of missing progress names, unless the recovery began after it."""
+    evidence = record.failure.evidence if record.failure else None
+    if evidence is None or evidence.category not in ("stall", "no-progress", "in-flight") or not evidence.operations:
+        return None
+    call = record.history.operation(evidence.operations[-1])
+    if call.ok or (is_stall(record) and max(evidence.events, default=0) > find_end(record, call)):
+        return None
+    return call
+
+
+def add_stalled_call(story: Story, record: Record, scenario: type[Scenario], stop: Callable[[], bool]) -> Story:
+    """Return the story with a failing call of the recovery phase if its evidence has none, and with the wait of that call."""
+    call = find_stalled_call(record)
+    rows: list[StoryRow] = []
+    if call is not None:
+        time, index = call.completed_at or record.ended, find_end(record, call)
+    elif is_stall(record) and not stop() and (rows := _trace_failing_call(record, scenario, stop)):
+        time, index = rows[0].ended or rows[-1].time, rows[0].index
+    else:
+        return story
+    for place in [place for place in story.places if place.kind == "stall"][:1]:
+        rows.append(StoryRow(time, index, place.host, "wait", clean(f"waits at `{place.statement}`"), sources=(place.source,)))
+    return replace(story, rows=(*story.rows, *rows))
+
+
+class _ProbeInquiry(FactInquiry):
+    """Keeps all events, because the trace of a record ends before the probes."""
+
+    def __init__(self, record: Record, stop: Callable[[], bool]) -> None:
+        super().__init__(record, inf, stop)
+        self.question = Question("errors", options=RunOptions(horizon=Horizon(most_failures=1)))
+        self.events: list[TraceEvent] = []
+
+    def begin(self, world: World) -> None:
+        super().begin(world)
+        world.event_log.trace_probes_to(ObservedTrace(world, self.tracer))
+
+    def event(self, event: TraceEvent) -> None:
+        self.events.append(event)
+        if self.is_cut:  # the remaining probes would only take time
+            self.tracer.world.stop()
+        super().event(event)
+
+
+def _trace_failing_call(record: Record, scenario: type[Scenario], stop: Callable[[], bool]) -> list[StoryRow]:
+    """Return the rows of the last call that has failed when the first round of probes fails.  Cost: one traced run."""
+    assert record.failure is not None
+    assert record.failure.evidence is not None
+    inquiry = _ProbeInquiry(record, stop)
+    try:
+        traced = inquiry.trace(record, scenario, probes=True)
+    except QuestionError:
+        return []
+    since = max(record.failure.evidence.events, default=0)
+    calls = {span.index: span for span in inquiry.causes.spans if span.kind == "call" and span.index > since}
+    ends = [event for event in inquiry.events if event.kind == "complete" and event.detail["outcome"] != "ok" and event.cause in calls]
+    if traced.digest != record.digest or not ends:
+        return []
+    end = ends[-1]
+    call = calls[end.cause or 0]
+    assert call.event is not None
+    text = call_text(str(call.event.detail["function"]), call.event.detail["argument"])
+    outcome = f"{'fails' if end.detail['outcome'] == 'fail' else 'has an unknown outcome'}: {end.detail.get('error')}"
+    index = traced.trace[-1].index if traced.trace else 0  # the debugger and the page know no later event
+    row = StoryRow(
+        call.time, index, call.host, "call", clean(f"{text} in the check for hangs"), (), clean(outcome), end.time, mark="stalls"
+    )
+    formatter = Formatter(inquiry, replace(traced, trace=(*(traced.trace or ()), *(each for each in inquiry.events if each.index > index))))
+    chooser = SourceChooser([], [], {operation.function for operation in record.history.operations})
+    latest: dict[tuple[str, ...], StoryRow] = {}
+    for request in sorted(_list_requests(call), key=lambda span: span.index):
+        if request.index < end.index and not formatter.is_set_up(request):
+            shown = formatter.describe_cause(request)
+            key = request.sender, request.host, clean(shown.text, 600), clean(shown.outcome, 600)
+            count = latest.pop(key).count + 1 if key in latest else 1
+            step = StoryRow(request.time, index, request.sender, "request", key[2], (request.host,), key[3], count=count)
+            latest[key] = replace(step, sources=chooser.choose(request.stack))
+    return [row, *list(latest.values())[-_REQUESTS:]]
+
+
+def _list_requests(cause: Span) -> Iterator[Span]:
+    for step in cause.walk():
+        if step.kind == "request":
+            yield step
+            yield from _list_requests(step)

@@ -1,0 +1,143 @@
+"""Add the actions of a schedule, and the damage of its crashes, to the steps of a story."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from math import isclose
+from typing import Literal
+
+from msgspec.structs import replace
+
+from ...properties.history import Operation, Outcome, is_refusal, render
+from ...sim.record import Record, Strike, is_stall
+from ...sim.schedule import Call, Inject
+from ..formatting import call_text, clean
+from ..text import ScheduleRow, list_run_rows, strike_text
+from .crash_report import CrashReport, describe_damage
+from .fitting import note_omission
+from .story import ACTIONS, Story, StoryRow
+
+__all__ = ["RowLimit", "add_actions", "add_damage", "describe_call"]
+
+RowLimit = int | Literal["auto"] | None
+"""The most rows of a story, `auto` for those of the long form, or None for all."""
+
+_MOST_ACTIONS = 26
+"""The most actions that all get a row, besides the calls of the evidence.  A shrunk schedule rarely has more."""
+_KEPT_ACTIONS = 10
+"""The actions that a longer schedule keeps.  Each may take two lines, and the steps need the other half of a report."""
+_MOST_CALLS = 8
+"""The last calls of the evidence that get a row although they are no action.  A linearization shows seven."""
+
+
+def add_actions(record: Record, story: Story, limit: RowLimit = "auto") -> Story:
+    """Return a story that had only steps with each action of the run once, and with the calls of its evidence.  Number its rows."""
+    planned, ending = list_run_rows(record, has_reads=False)
+    evidence = record.failure.evidence if record.failure else None
+    named = evidence.operations[-_MOST_CALLS:] if evidence else ()
+    calls = {operation.id: operation for operation in record.history.operations}
+    rows = list(_list_actions(record, planned, calls))
+    wanted = [*named, *(step.operation for step in story.rows if not step.is_context)]
+    rows += [describe_call(calls.pop(number)) for number in wanted if number in calls]
+    rows = [replace(row, text=f"{row.text} in the read-back") if row.operation in record.read_back else row for row in rows]
+    if named and not any(step.mark for step in story.rows):
+        decisive = record.history.operation(named[-1])
+        mark = "wrong"
+        if is_stall(record):  # its evidence may name the last call that worked
+            mark = "" if decisive.ok else "stalls"
+        rows = [replace(row, mark=mark) if row.kind == "call" and row.operation == decisive.id else row for row in rows]
+    rows = _sort([*rows, *story.rows])
+    if limit == "auto":
+        rows, note = _drop_actions(rows, named)
+        ending = note + ending
+    elif limit is not None:
+        ranked = sorted(range(len(rows)), key=lambda place: (not rows[place].mark, rows[place].rank, -place))
+        rows = [rows[place] for place in sorted(ranked[:limit])]
+    return replace(story, rows=tuple(replace(row, number=number) for number, row in enumerate(rows, 1)), ending=tuple(ending))
+
+
+def add_damage(story: Story, report: CrashReport | None) -> Story:
+    """Return a story with the effects of crashes on the disks.  Hosts that suffer the same at once share a row."""
+    crashes = report.crashes if report else ()
+    times = {crash.time for crash in crashes if crash.before or crash.lost}  # the new rows say more than the fault's outcome
+    rows = [replace(row, outcome="") if row.kind == "fault" and row.time in times else row for row in story.rows]
+    hosts: dict[tuple[float, str], list[str]] = {}
+    for crash in crashes:
+        for text in describe_damage(crash):
+            hosts.setdefault((crash.time, text), []).append(crash.host)
+    for (time, text), names in hosts.items():
+        index = max((row.index for row in story.rows if row.kind in ACTIONS and row.time <= time), default=0)
+        rows.append(StoryRow(time, index, names[0], "damage", text, others=tuple(names[1:])))
+    return replace(story, rows=tuple(_sort(rows)))
+
+
+def _sort(rows: Sequence[StoryRow]) -> list[StoryRow]:
+    return sorted(rows, key=lambda row: (round(row.time, 6), row.index))
+
+
+def _list_actions(record: Record, planned: Sequence[ScheduleRow], calls: dict[int, Operation]) -> Iterator[StoryRow]:
+    """Yield a row for each row of the schedule.  Remove the calls that they show from `calls`."""
+    strikes = {strike.action: strike for strike in record.strikes if strike.struck}
+    started: dict[tuple[str, str], list[Operation]] = {}
+    for operation in calls.values():
+        started.setdefault((operation.process.partition(".")[0], operation.function), []).append(operation)
+    effects: dict[int | None, list[int]] = {}
+    for event in record.trace or ():
+        effects.setdefault(event.cause, []).append(event.index)
+    index = 0
+    for row in planned:
+        action = None if row.action is None else record.schedule.actions[row.action]
+        _, what, when, effect = row.cells
+        shown = StoryRow(row.time, index, "", "action", "; ".join(filter(None, (f"{what} {when}".rstrip(), effect))))
+        if isinstance(action, Inject) and row.action in strikes:
+            strike = strikes[row.action]
+            shown = replace(_describe_fault(strike, what, when), events=(strike.index, *effects.get(strike.index, ())))
+        elif isinstance(action, Call) and row.action not in record.missed:
+            own = [call for call in started.get((action.client, action.operation), ()) if call.id in calls]
+            # The calls of a real run begin late.
+            call = next((call for call in own if call.invoked_at > action.at or isclose(call.invoked_at, action.at)), None)
+            shown = shown if call is None else describe_call(calls.pop(call.id))
+        # A row without an event follows the previous action.
+        index = shown.index if shown.time == row.time else index
+        yield shown
+
+
+def describe_call(call: Operation) -> StoryRow:
+    """Return the row of a call, at its start."""
+    if call.ok:
+        outcome = f"-> {render(call.result)}"
+    elif is_refusal(call):
+        outcome = f"raises {call.result}"
+    elif call.completed_at is None:
+        outcome = "has not returned"
+    else:
+        outcome = "fails" if call.outcome is Outcome.FAIL else "has an unknown outcome"
+        outcome += f": {call.error}" if call.error else ""
+    client, text = call.process.partition(".")[0], clean(call_text(call.function, call.argument))
+    events = (call.invoked,) if call.completed is None else (call.invoked, call.completed)
+    return StoryRow(call.invoked_at, call.invoked, client, "call", text, (), clean(outcome), call.completed_at, call.id, events=events)
+
+
+def _describe_fault(strike: Strike, what: str, when: str) -> StoryRow:
+    """Return the row of a fault at the time at which it struck.  The column of hosts has a single target."""
+    host = strike.hosts[0] if len(strike.hosts) == 1 else ""
+    shown = replace(strike, hosts=()) if host else strike
+    if strike.losses:  # what the disk kept says more than where the program was
+        shown = replace(shown, sites={})
+    whole = strike_text(shown, at_length=True)
+    target = strike_text(replace(shown, sites={}, losses=(), detail="", cancelled=None), at_length=True)
+    text = "; ".join(filter(None, (f"{what} {when}".rstrip(), target.removeprefix("injected").lstrip(", "))))
+    return StoryRow(strike.time, strike.index, host, "fault", text, outcome=whole.removeprefix(target).lstrip(", "))
+
+
+def _drop_actions(rows: Sequence[StoryRow], named: Sequence[int]) -> tuple[list[StoryRow], list[str]]:
+    """Return the rows without most actions of a long schedule, and a line that counts those actions.
+
+    The `named` calls stay.  The faults come next, because they explain the restarts and the losses.  The latest come first.
+    """
+    actions = [place for place, row in enumerate(rows) if row.kind in ACTIONS and row.operation not in named]
+    if len(actions) <= _MOST_ACTIONS:
+        return list(rows), []
+    actions.sort(key=lambda place: rows[place].kind == "fault")
+    dropped = set(actions[:-_KEPT_ACTIONS])
+    return [row for place, row in enumerate(rows) if place not in dropped], [note_omission(len(dropped), "more action")]
