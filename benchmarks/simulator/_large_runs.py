@@ -18,7 +18,7 @@ import trio
 from benchmarks.simulator._small_runs import SAMPLES, Figures, raft
 from killpoint import Host
 from killpoint.sim.noise import NoiseSource
-from killpoint.sim.recording.payload import encode_immutable
+from killpoint.sim.recording import payload
 from killpoint.sim.schedule import Noise
 from killpoint.sim.world import World
 
@@ -156,5 +156,5 @@ def measure_messages() -> Figures:
         fresh = [tuple(map(create, range(start, start + ITEMS))) for start in range(SAMPLES)]
         grown = [fresh[0][: ITEMS - missing] for missing in range(SAMPLES, 0, -1)]
         for how, bodies in (("grown", grown), ("resent", [fresh[0]] * SAMPLES), ("fresh", fresh[1:])):
-            samples = [(time_call(pack, body), time_call(encode_immutable, body), time_call(pack, body)) for body in bodies]
+            samples = [(time_call(pack, body), time_call(payload.encode_immutable, body), time_call(pack, body)) for body in bodies]
             yield f"{name}, {how}", statistics.median(whole - packing for _warming, whole, packing in samples) * 1e6, "µs"

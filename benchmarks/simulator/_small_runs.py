@@ -5,6 +5,8 @@ from __future__ import annotations
 import gc
 import time
 from collections.abc import Callable, Iterator
+from dataclasses import make_dataclass
+from functools import partial
 
 import trio
 
@@ -42,16 +44,16 @@ async def echo(host: Host) -> None:
         host.send(message.sender, message.body)
 
 
-async def starter(host: Host) -> None:
+async def starter(host: Host, body: object = None) -> None:
     """Send four messages, and then echo."""
     for number in range(4):
-        host.send("a", ("ping", number))
+        host.send("a", body or ("ping", number))
     await echo(host)
 
 
-def per_message(noise: Noise, *, trace: bool = False, digest: bool = True) -> float:
+def per_message(noise: Noise, *, trace: bool = False, digest: bool = True, body: object = None) -> float:
     """Return the CPU seconds per delivered message, for two hosts that keep four messages in flight."""
-    world = World({"a": echo, "b": starter}, noise=NoiseSource(1, noise), trace=trace)
+    world = World({"a": echo, "b": partial(starter, body=body)}, noise=NoiseSource(1, noise), trace=trace)
     if not digest:
         world.note = lambda _: None  # type: ignore[assignment]
     world.boot()
@@ -147,6 +149,28 @@ def measure_basics() -> Figures:
         for size in (3, 5):
             yield f"{size} idle Raft nodes", idle_raft(size), "virtual s per CPU s"
         yield "kill and restart", kill_and_restart() * 1e6, "µs"
+
+
+FIELDS = {"type": "append", **{f"field{number}": number for number in range(9)}}
+
+
+def measure_tuples() -> Figures:
+    """Yield the cost of a message that is a tuple."""
+    for _ in range(SAMPLES):
+        yield "2 items", per_message(EXPLORING) * 1e6, "µs"
+        yield "10 items", per_message(EXPLORING, body=tuple(FIELDS.values())) * 1e6, "µs"
+
+
+def measure_copies() -> Figures:
+    """Yield the cost of a message that must be copied, as a multiple of that of a tuple of ten items."""
+    bodies = {
+        "dict of 10 fields": FIELDS,
+        "the same with a list of 3 dicts": {**FIELDS, "entries": [{"term": 1, "command": "put"}] * 3},
+        "dataclass of 10 fields": make_dataclass("Append", FIELDS)(**FIELDS),
+    }
+    for _ in range(SAMPLES):
+        for label, body in bodies.items():
+            yield label, per_message(EXPLORING, body=body) / per_message(EXPLORING, body=tuple(FIELDS.values())), "tuples"
 
 
 def measure_memory(*, trace: bool) -> Figures:

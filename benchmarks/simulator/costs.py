@@ -3,6 +3,7 @@
     python -m benchmarks.simulator.costs [--against PYTHON] [--rounds N] [CASE ...]
 
 - basics: a message and a sleep as multiples of a bare trio checkpoint, idle Raft, and a restart.  The figures are medians.
+- tuples, copies: a message that is a tuple, and one that is a dict or a dataclass.
 - memory: the peak of a run with a million messages, without and with the full trace.
 - nodes, clocks, messages: an event among 5 to 100 nodes, a clock reading, and the immutability check of a large message.  Each figure is
   the least of three rounds.
@@ -17,7 +18,7 @@ from statistics import median
 from typing import NamedTuple
 
 from benchmarks.simulator._large_runs import measure_clocks, measure_messages, measure_nodes
-from benchmarks.simulator._small_runs import Figures, measure_basics, measure_memory
+from benchmarks.simulator._small_runs import Figures, measure_basics, measure_copies, measure_memory, measure_tuples
 from benchmarks.support.command import Parser, Table, parse_count
 from benchmarks.support.processes import call_in_new_process
 
@@ -33,6 +34,8 @@ class Case(NamedTuple):
 
 CASES = {
     "basics": Case(measure_basics),
+    "tuples": Case(measure_tuples, min, rounds=3, collects_garbage=False),
+    "copies": Case(measure_copies, collects_garbage=False),
     "memory-bare": Case(partial(measure_memory, trace=False)),
     "memory-traced": Case(partial(measure_memory, trace=True)),
     "nodes": Case(measure_nodes, min, rounds=3, collects_garbage=False),

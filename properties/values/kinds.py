@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import dataclasses
 from enum import Enum
+from functools import lru_cache
 from typing import Any
 
 import msgspec
@@ -20,6 +21,7 @@ __all__ = [
     "Snapshot",
     "View",
     "get_class",
+    "get_member",
     "is_atomic",
     "is_frozen_record",
     "is_pydantic",
@@ -75,16 +77,26 @@ def get_class(value: object) -> type:
     return kind._kp_kind if issubclass(kind, Snapshot) else kind
 
 
+def get_member(kind: type, name: str) -> Any:
+    """Return an attribute of a class, or None.  Unlike `getattr`, this runs no code of a metaclass, which would count as the host's."""
+    for base in kind.__mro__:
+        if name in vars(base):
+            return vars(base)[name]
+    return None
+
+
 def is_atomic(kind: type) -> bool:
     """Return True if the instances of a class are values without parts."""
     return kind in SCALARS or kind in ATOMS or issubclass(kind, Enum)
 
 
-def is_pydantic(kind: type) -> bool:
+@lru_cache(maxsize=4096)
+def is_pydantic(kind: Any) -> bool:
     """Return True for a subclass of pydantic's `BaseModel`."""
-    return hasattr(kind, "__pydantic_fields_set__")
+    return get_member(kind, "__pydantic_fields_set__") is not None
 
 
+@lru_cache(maxsize=4096)
 def list_fields(kind: Any) -> tuple[str, ...] | None:
     """Return the names of the fields of a record or its snapshot, or None for any other class."""
     if issubclass(kind, Snapshot):
@@ -95,16 +107,19 @@ def list_fields(kind: Any) -> tuple[str, ...] | None:
         return getattr(kind, "_fields", None)
     if issubclass(kind, msgspec.Struct):
         return tuple(kind.__struct_fields__)
+    if is_pydantic(kind):
+        fields = get_member(kind, "__pydantic_fields__")
+        return tuple(kind.model_fields if fields is None else fields)  # pydantic has the former from 2.10 on
     if dataclasses.is_dataclass(kind):
         return tuple(field.name for field in dataclasses.fields(kind))
     if hasattr(kind, "__attrs_attrs__"):
         return tuple(field.name for field in kind.__attrs_attrs__)
-    return tuple(kind.model_fields) if is_pydantic(kind) else None
+    return None
 
 
 def is_frozen_record(kind: Any) -> bool:
     """Return True for a named tuple, a frozen dataclass or a frozen struct."""
-    if issubclass(kind, Snapshot) or list_fields(kind) is None:
+    if issubclass(kind, Snapshot) or list_fields(kind) is None or is_pydantic(kind):
         return False
     if issubclass(kind, msgspec.Struct):
         return bool(kind.__struct_config__.frozen)

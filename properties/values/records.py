@@ -5,12 +5,11 @@ from __future__ import annotations
 import copy
 import dataclasses
 from collections.abc import Collection, Mapping
-from functools import cache
 from typing import Any
 
 import msgspec
 
-from .kinds import is_pydantic, list_fields
+from .kinds import get_member, is_pydantic, list_fields
 
 __all__ = [
     "build_record",
@@ -28,13 +27,11 @@ _FIELDS_SET = "__pydantic_fields_set__"
 _blank_structs: dict[type, Any] = {}
 """An instance without data for each struct class.  msgspec can only skip `__post_init__` by copying an instance."""
 
-_list_fields = cache(list_fields)
-
 
 def read_state(record: Any) -> dict[str, Any]:
     """Return the fields of a record, followed by its other attributes.  Raise AttributeError if a field is not set."""
     kind: Any = type(record)
-    names = _list_fields(kind) or ()
+    names = list_fields(kind) or ()
     if issubclass(kind, msgspec.Struct) and kind not in _blank_structs:
         _blank_structs[kind] = replace_fields(record, dict.fromkeys(names))
     state = {name: getattr(record, name) for name in names}
@@ -47,19 +44,19 @@ def read_attributes(record: Any, fields: Collection[str]) -> dict[str, Any]:
     found = {
         name: item
         for name, item in getattr(record, "__dict__", {}).items()
-        if name not in fields and name != "__orig_class__" and not hasattr(getattr(kind, name, None), "__get__")
+        if name not in fields and name != "__orig_class__" and not hasattr(get_member(kind, name), "__get__")
     }
     if is_pydantic(kind):
         found |= record.__pydantic_extra__ or {}
         found |= record.__pydantic_private__ or {}
-        if record.model_fields_set != {*fields, *(record.__pydantic_extra__ or ())}:
-            found[_FIELDS_SET] = frozenset(record.model_fields_set)
+        if record.__pydantic_fields_set__ != {*fields, *(record.__pydantic_extra__ or ())}:
+            found[_FIELDS_SET] = frozenset(record.__pydantic_fields_set__)
     return found
 
 
 def build_record(kind: Any, state: Mapping[str, Any]) -> Any:
     """Return a new record with the state from `read_state`."""
-    names = _list_fields(kind) or ()
+    names = list_fields(kind) or ()
     if issubclass(kind, tuple):
         record = tuple.__new__(kind, [state[name] for name in names])
     elif issubclass(kind, msgspec.Struct):
@@ -126,6 +123,8 @@ def has_own_equality(kind: Any) -> bool:
 
 def list_compared(kind: Any) -> tuple[str, ...]:
     """Return the fields that the generated `==` of a record's class compares."""
+    if is_pydantic(kind):
+        return list_fields(kind) or ()
     if dataclasses.is_dataclass(kind):
         return tuple(field.name for field in dataclasses.fields(kind) if field.compare)
     if hasattr(kind, "__attrs_attrs__"):

@@ -23,7 +23,7 @@ from functools import cache
 from typing import Any, ClassVar, NoReturn
 
 from .containers import FACTORY, build_container, find_content_type, read_container
-from .kinds import SCALARS, SUPPORTED, Snapshot, View, is_atomic, is_frozen_record, is_pydantic, list_fields
+from .kinds import SCALARS, SUPPORTED, Snapshot, View, get_member, is_atomic, is_frozen_record, is_pydantic, list_fields
 from .records import build_record, compares_by_identity, has_own_equality, list_compared, read_state
 
 __all__ = [
@@ -282,11 +282,11 @@ def _make_record_class(kind: Any) -> Any:
     members["_kp_compared"] = () if has_own_equality(kind) else list_compared(kind)
     members["_kp_is_simple"] = not has_own_equality(kind) and not is_pydantic(kind)  # pydantic also compares extra and private data
     for name in _FORWARDED:
-        if getattr(kind, name, None) is not getattr(object, name, None):
+        if get_member(kind, name) is not get_member(object, name):
             members[name] = _forward(name)
     for name in ("__dataclass_fields__", "__attrs_attrs__"):  # `asdict` looks for them in the type
-        if hasattr(kind, name):
-            members[name] = getattr(kind, name)
+        if (fields := get_member(kind, name)) is not None:
+            members[name] = fields
     return type(kind.__name__, (FrozenRecord,), members)
 
 

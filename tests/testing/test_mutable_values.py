@@ -8,13 +8,14 @@ import pytest
 from hypothesis import strategies as st
 
 import killpoint
-from killpoint import Call, Cluster, Failed, Noise, Scenario, any_key, earlier, operation, unique
+from killpoint import Call, Cluster, Failed, Noise, Scenario, Schedule, any_key, earlier, operation, unique
 from killpoint.explore.generate import generate
 from killpoint.properties import Linearizable
 from killpoint.report.formatting import message_name
 from killpoint.sim.net.corruption import corrupt_value
 from killpoint.sim.net.message_kinds import classify_message
 from killpoint.sim.recording.payload import capture
+from killpoint.sim.session import run
 
 
 @dataclass
@@ -96,12 +97,12 @@ def test_a_saved_schedule_replays_with_the_same_types_and_digest(tmp_path):
     with Cluster(Shop) as cluster:
         cluster.call("buy", Cart([{"b": {1, 2}, "a": bytearray(b"x")}]))
         cluster.call("echo", ["$list", {"$dict": (1,)}])
-        run = cluster.finish()
+        original = cluster.finish()
     path = cluster.save(tmp_path / "run.json")
     assert json.loads(path.read_text())["format"] == "killpoint.schedule/8"
     replay = killpoint.load(path, Shop)
-    assert replay.record.digest == run.record.digest
-    assert [each.describe() for each in replay.history.operations] == [each.describe() for each in run.history.operations]
+    assert replay.record.digest == original.record.digest
+    assert [each.describe() for each in replay.history.operations] == [each.describe() for each in original.history.operations]
 
 
 def test_a_refusal_keeps_its_attributes_and_is_also_a_failure():
@@ -164,6 +165,21 @@ def test_a_search_fills_in_the_placeholders_of_drawn_dicts():
     documents = [action.arguments["document"] for action in schedule.actions if action.operation == "create"]
     assert len({document["id"] for document in documents}) == len(documents) > 1
     assert all(tag.startswith("k") for document in documents for tag in document["tags"])
+
+
+class Batches(Scenario):
+    hosts = {"db": lambda _host: None}  # noqa: RUF012
+
+    @operation(batch=st.fixed_dictionaries({"id": st.just(unique), "rows": st.lists(st.sampled_from("ab"), max_size=3)}))
+    async def load(self, _client, batch):
+        assert "b" not in batch["rows"]
+
+
+@pytest.mark.medium
+def test_shrinking_shortens_a_list_inside_a_dict():
+    schedule = Schedule("Batches", seed=1, actions=(Call(0.1, "c1", "load", {"batch": {"id": 1, "rows": ["a", "b", "a"]}}),))
+    (call,) = killpoint.Run(run(schedule, Batches), Batches).shrink().record.schedule.actions
+    assert call.arguments == {"batch": {"id": 1, "rows": ["b"]}}
 
 
 @pytest.mark.parametrize("body", [{"term": 3, "type": "vote"}, ["vote", 3], (7, {"type": "vote"})], ids=repr)

@@ -4,6 +4,7 @@ import copy
 import dataclasses
 import json
 import pickle
+import sys
 from collections import ChainMap, Counter, OrderedDict, UserDict, UserList, UserString, defaultdict, deque
 from collections.abc import Mapping
 from datetime import date
@@ -316,6 +317,17 @@ def test_a_copy_has_all_state_and_is_not_initialized_again():
         assert copy_of(Numbers([1])).model_dump() == [1]
         assert copy_of(indexed).index == [1]
         assert copy_of(indexed).index is not indexed.index
+
+
+def test_a_copy_runs_no_code_of_pydantic_which_a_report_would_take_for_the_hosts():
+    value = pydantic.create_model("Fresh", items=(list, []), size=(int, 0))(items=[1])
+    files = set()
+    sys.setprofile(lambda frame, _event, _argument: files.add(frame.f_code.co_filename))
+    try:
+        restore(take_snapshot(value))
+    finally:
+        sys.setprofile(None)
+    assert not [file for file in files if "site-packages/pydantic" in file]
 
 
 def test_the_order_of_a_restored_set_depends_only_on_its_items():

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import combinations
+from typing import Any
 
 from msgspec.structs import replace
 
@@ -68,8 +69,15 @@ def _list_shorter(value: Value) -> Iterator[Value]:
         for kept in _list_subsets(parts):
             yield replace_parts(value, kept)
     for index, part in enumerate(parts):
-        for shorter in _list_shorter(part):
+        for shorter in _list_shorter_entries(part) if isinstance(value, dict) else _list_shorter(part):
             yield replace_parts(value, [*parts[:index], shorter, *parts[index + 1 :]])
+
+
+def _list_shorter_entries(entry: Any) -> Iterator[Value]:
+    """Yield the (key, value) pair of a dict with a shorter value.  No entry is deleted, because the program may expect its key."""
+    key, item = entry
+    for shorter in _list_shorter(item):
+        yield key, shorter
 
 
 def _list_subsets(items: Sequence[Value]) -> Iterator[Sequence[Value]]:
