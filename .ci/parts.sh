@@ -15,7 +15,7 @@ usual='not nightly'
 if [ -n "${NIGHTLY:-}" ]; then
     usual='slow or not slow'
     older_pythons=("${pythons[@]:0:${#pythons[@]}-1}")
-    one_core_parts+=("${older_pythons[@]/#/python-}" sanitizers mistakes arm)
+    one_core_parts+=("${older_pythons[@]/#/python-}" trio sanitizers mistakes arm)
 fi
 parts=("${one_core_parts[@]}" "${two_core_parts[@]}")
 
@@ -190,6 +190,18 @@ check_lowest() {
     fi
     # The fingerprints of Statehouse differ with its own oldest dependencies.
     recorded "$pytest" -q -m "$usual" tests/fingerprints tests/testing/test_hypothesis_adapter.py tests/explore/test_request_hooks.py -k 'not statehouse'
+}
+
+# Runs trio's own tests in hosts, with both ends of its supported range.
+check_trio() {
+    local end version
+    need tools
+    for end in OLDEST_TRIO NEWEST_TRIO; do
+        version=$(sed -n "s/^$end = (\(.*\), \(.*\))$/\1.\2/p" sim/base/trio_versions.py)
+        make_environment "trio-$version" "$scratch/tools/bin/python3" -e '.[quick]' "trio==$version.*"
+        expect_trio "trio-$version" "$end"
+        recorded "$scratch/trio-$version/bin/pytest" -q -rP tests/sim/trio_engine/test_trio_suite.py
+    done
 }
 
 # Fails if the search needs clearly more simulated work to find a sample of planted bugs.

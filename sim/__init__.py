@@ -51,7 +51,8 @@ A real run must treat a scenario as a simulated run does, so `real/` also shares
 
 - For clients: `http.client`, `workload.loads`, `workload.operations`, `workload.set_ups`, `workload.shared_clients`,
   `workload.written_keys`, `recovery.finals`, `recovery.read_back`.
-- For faults: `devices.memory`, `disk.errors`, `session.injection`, `injecting.fault_ends`, `injecting.membership`, `injecting.targeting`.
+- For faults: `devices.memory`, `disk.errors`, `session.injection`, `injecting.fault_ends`, `injecting.membership`, `injecting.targeting`,
+  `net.cuts`.
 - For the end of a run: `session.ending`, `recording.monitoring`.
 - For hosts: `interpose.process.times`, `threaded.waiter`, `threaded.wrappers`.
 - For the files of apps: `apps.imports`, `cpython.objects`, `fs.filesystem`, `fs.paths`, `interpose.filesystem.files`,

@@ -27,22 +27,18 @@ def impaired(world: FaultWorld[MachineT]) -> frozenset[str]:
     """Return the names of the impaired system hosts.
 
     A host is impaired if it is down, shutting down, paused, short of CPU or memory, or has a faulty or damaged disk.  It is also impaired
-    if it lacks a two-way link to a majority of the system, or if a partition cuts it off from outsiders or clients.  Jobs do not count.
-    A forked outsider impairs all hosts, because nothing replaces it and each may depend on it.
+    if it lacks a two-way link to a majority of the system, if a partition cuts it off from outsiders or clients, or if its lookups fail or
+    its name is stale.  Jobs do not count.  A forked outsider impairs all hosts, because nothing replaces it.
     """
     services = world.membership.services
     if any(machine.is_forked and machine.role == "outsider" for machine in world.machines.values()):
         return frozenset(services)
     majority = len(services) // 2 + 1
-    unreachable: dict[str, set[str]] = {name: set() for name in services}
-    for sender, to in world.network.cuts:
-        if sender != to and sender in unreachable and to in unreachable:
-            unreachable[sender].add(to)
-            unreachable[to].add(sender)
+    peers = frozenset(services)
     found = set()
     for name in services:
         machine = world.machines[name]
-        reach = len(services) - len(unreachable[name])
+        reach = len(services) - len((world.network.find_separated(name) & peers) - {name})
         short = machine.slow or machine.memory_limits
         cut_off = reach < majority or machine.external_cuts
         down = not machine.alive or machine.stopping is not None

@@ -96,7 +96,7 @@ _FAMILY, _, _NEWEST = FORMAT.partition("/")
 _VERSIONS = {f"{_FAMILY}/{number}": number for number in range(1, int(_NEWEST) + 1)}
 _FIRST_TAGGED = 5
 _LAST_WITH_GUESSED_JOBS = 7
-BEHAVIOUR = 20
+BEHAVIOUR = 21
 """The version of the simulator's behaviour.  Increase it with every change that gives an existing schedule another run digest."""
 
 _SHARED_LEAD = frozenset(map(str, range(2, 12)))

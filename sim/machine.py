@@ -43,6 +43,7 @@ from .engines.process_state import state_of
 from .host_disk import SimDisk
 from .http.client import Login
 from .injecting.membership import REMOVED
+from .kernel.address import find_own_addresses
 from .kernel.interface import KernelWorld, Links
 from .kernel.stack import NetworkStack
 from .recording.outcomes import UnsyncedLoss
@@ -50,6 +51,7 @@ from .recording.payload import PLAIN, REPLY, REQUEST, SEGMENT
 from .threaded.engine import ThreadEngine
 from .trio_engine.batches import TaskTrap
 from .trio_engine.engine import TrioAppEngine, TrioEngine
+from .trio_engine.runner import RunCall
 
 if TYPE_CHECKING:
     from .engines.cancellations import HandlerCancellations
@@ -157,7 +159,8 @@ class Machine:
         self.installed: frozenset[str] = frozenset()
         """The digests of the apps whose initial files were put on the disk."""
         self.last_loss = UnsyncedLoss(0, 0)  # the effect of the latest power loss
-        self.external_cuts = 0  # how many active partitions cut it off from outsiders or clients
+        self.external_cuts = 0  # how many active faults cut it off, other than those of links within the system
+        self.moves = 0  # how often its address has changed
         self.slow = 0.0  # seconds that the machine pauses after each slice
         self.memory_limits = MemoryLimits()
         self.clock = MachineClock(self, world.config.wall_clock_start)
@@ -254,7 +257,7 @@ class Machine:
         if hasattr(self.program, "create_engine"):
             self.engine = self.processes = self.program.create_engine(self)
         elif self.world.config.loop == "trio" and inspect.iscoroutinefunction(self.program):
-            self._start_trio(main)
+            self._start_trio(RunCall(main))
         else:
             # A plain function may still turn out to be a trio program.  See `switch_engine`.
             self._threads = ThreadEngine(self, main)
@@ -264,11 +267,11 @@ class Machine:
         assert self.handle is not None
         self.engine = self.handle.engine = engine
 
-    def _start_trio(self, main: Callable[[], Any]) -> None:
+    def _start_trio(self, call: RunCall) -> None:
         if self._app_state is None:
-            self._set_engine(TrioEngine(self, main, self.trio_variables))
+            self._set_engine(TrioEngine(self, call, self.trio_variables))
         else:
-            self._set_engine(TrioAppEngine(self, main, self.trio_variables, self._app_state))
+            self._set_engine(TrioAppEngine(self, call, self.trio_variables, self._app_state))
 
     def switch_engine(self) -> bool:
         """Replace the finished engine with its successor.  Return False if it has none, because the program has ended.
@@ -290,12 +293,8 @@ class Machine:
             self.world.retire(self, threads)
         else:
             self._threads = None
-
-        async def main() -> None:
-            await start()
-
         self._app_state = threads.app_state
-        self._start_trio(main)
+        self._start_trio(start)
         return True
 
     def _switch_to_threads(self, finished: Engine) -> bool:
@@ -346,6 +345,17 @@ class Machine:
             self.stack = NetworkStack(self)
         return self.stack
 
+    def disconnect(self) -> None:
+        """Switch off a machine whose program has ended, so that its kernel answers nothing."""
+        self.powered = False
+        self.stack = None
+
+    def move(self) -> str:
+        """Give a machine whose program has ended a new kernel and new addresses.  Return the IPv4 address."""
+        self.stack = None
+        self.moves += 1
+        return find_own_addresses(self)[0]
+
     def install(self, program: Callable[[SimHost], object], version: str) -> None:
         """Set the program that the next incarnation runs."""
         self.program, self.version = program, version
@@ -355,6 +365,7 @@ class Machine:
     def forbid_restart(self) -> None:
         """Keep the program from starting again, even in the recovery phase."""
         self.role = REMOVED
+        self.world.membership.note_change()
 
     def arm_everywhere(self, armed: dict[str, list[ArmedFault]]) -> None:
         """Replace the waiting faults with a table whose `get` each boundary calls."""
@@ -435,7 +446,10 @@ class SimHost:
     No annotation can express that, so such a method returns `Any`.
     """
 
-    __slots__ = ("_inbox", "_last_request", "_machine", "_receivers", "_replies", "disk", "engine", "incarnation", "name", "peers", "world")
+    __slots__ = (
+        *("_inbox", "_last_request", "_machine", "_members", "_peers", "_receivers", "_replies"),
+        *("disk", "engine", "incarnation", "name", "world"),
+    )
 
     engine: InProcessEngine
     """Not set for a process host, whose program never gets the handle."""
@@ -445,13 +459,21 @@ class SimHost:
         self.world = machine.world
         self.name = machine.identity.name
         self.incarnation = machine.incarnation
-        self.peers = tuple(name for name in machine.world.membership.members if name != self.name)
+        self._members = machine.world.membership.members
+        self._peers: tuple[str, ...] | None = None
         self.disk: SimDisk = SimDisk(self, machine)
         self._inbox: deque[Delivery] = deque()
         self._receivers: deque[Waiter] = deque()
         self._replies: dict[int, Waiter] = {}
         # Each incarnation has its own range of numbers, so a late reply to a dead one cannot answer a new request.
         self._last_request = machine.incarnation << 32
+
+    @property
+    def peers(self) -> tuple[str, ...]:
+        """The other system hosts when this incarnation started.  The tuple is built on first use, because each host has its own."""
+        if self._peers is None:
+            self._peers = tuple(name for name in self._members if name != self.name)
+        return self._peers
 
     @property
     def random(self) -> Random:

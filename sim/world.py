@@ -58,7 +58,7 @@ from .disk import DiskImage
 from .engines.engine import Engine, LivelockError
 from .engines.error_log import ErrorLog
 from .engines.finalizers import FinalizerTracker
-from .engines.host_errors import Crash, is_restartable, unwrap_group
+from .engines.host_errors import Crash, HostInterrupt, is_restartable, unwrap_group
 from .engines.spins import describe_busy_loops
 from .engines.supervisor import Supervisor
 from .engines.watchdog import NeverYieldsError, watchdog
@@ -67,9 +67,10 @@ from .injecting.fault_ends import Described, FaultEnds, bind_end
 from .injecting.membership import REMOVED, SPARE, Hooks, Roster
 from .injecting.targeting import TWIN, Targeting, name_twin
 from .interpose.network.trio_sockets import hooks
-from .interpose.process.host_signals import HostInterrupt, send_signal
+from .interpose.process.host_signals import send_signal
 from .interpose.process.lifetimes import Lifetimes
 from .interpose.threaded.background_errors import Unretrieved
+from .kernel.names import Resolver
 from .machine import Delivery, Machine, SimHost
 from .net.network import ARRIVAL, Network
 from .noise import NoiseSource
@@ -224,8 +225,7 @@ class World:
                 if role == "client":
                     machine.handle_type = client_type
         self.machines_by_index = tuple(self.machines.values())
-        self.dns_indexes = {machine.name.lower(): machine.index for machine in reversed(self.machines_by_index)}
-        """The index of the first machine with each name, in lower case."""
+        self.resolver: Resolver = Resolver(self.machines_by_index)
         open_worlds.add(self)
 
     def boot(self) -> None:

@@ -253,6 +253,9 @@ class RealMachine:
         """Send the program a message from outside the system under test."""
         self.queue_message(ExternalMessage(body))
 
+    def disconnect(self) -> None:
+        """Do nothing, because all hosts share the real kernel."""
+
     # -- injection points -------------------------------------------------------------------------
 
     def install(self, _program: object, version: str) -> None:

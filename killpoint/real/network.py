@@ -4,25 +4,25 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
-__all__ = ["RealNetwork"]
+from ..sim.net.cuts import Cuts, Link
 
-Link = tuple[str, str]
+__all__ = ["RealNetwork"]
 
 
 class RealNetwork:
     """The directed links between hosts.  Cuts are counted, so overlapping partitions heal independently."""
 
     def __init__(self, changed: Callable[[], None]) -> None:
-        self._cuts: dict[Link, int] = {}
+        self._cuts = Cuts()
         self._changed = changed
 
     def cut(self, links: Iterable[Link]) -> None:
         """Add one cut to each link."""
-        self._adjust_cut_counts(links, 1)
+        self._apply(self._cuts.add, links)
 
     def heal(self, links: Iterable[Link]) -> None:
         """Remove one cut from each link."""
-        self._adjust_cut_counts(links, -1)
+        self._apply(self._cuts.remove, links)
 
     def heal_all(self) -> None:
         """Remove all cuts."""
@@ -31,7 +31,11 @@ class RealNetwork:
 
     def is_cut(self, sender: str, to: str) -> bool:
         """Return True if the link from `sender` to `to` is cut."""
-        return (sender, to) in self._cuts
+        return self._cuts.has(sender, to)
+
+    def find_separated(self, host: str) -> frozenset[str]:
+        """Return the hosts whose link from or to `host` is cut."""
+        return self._cuts.find_separated(host)
 
     def count_affected(self, _how: str, _links: Iterable[Link]) -> int:
         """Return 0, because the processes do not report the messages that they drop."""
@@ -40,15 +44,10 @@ class RealNetwork:
     @property
     def cuts(self) -> frozenset[Link]:
         """The links that are cut now."""
-        return frozenset(self._cuts)
+        return frozenset(self._cuts.list_links())
 
-    def _adjust_cut_counts(self, links: Iterable[Link], by: int) -> None:
+    def _apply(self, change: Callable[[Iterable[Link]], None], links: Iterable[Link]) -> None:
         before = self.cuts
-        for link in links:
-            count = self._cuts.get(link, 0) + by
-            if count > 0:
-                self._cuts[link] = count
-            else:
-                self._cuts.pop(link, None)
+        change(links)
         if self.cuts != before:
             self._changed()

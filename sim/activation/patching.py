@@ -64,7 +64,8 @@ from ..interpose.threaded import native_ids, threading_api
 from ..interpose.threaded import patches as thread_patches
 from ..sqlite import interception
 from ..state.packages import RUNTIME_PACKAGES
-from ..trio_engine import scopes, waiters
+from ..trio_engine import scopes, thread_cache, waiters
+from ..trio_engine import signals as trio_signals
 
 if TYPE_CHECKING:
     from ..machine import MachineWorld
@@ -81,7 +82,7 @@ _OTHER_MODULES = (
     unsupported,
     *(environment, times, randomness, shared_generators, uuids, object_ids),
     *(c_calls, foreign, cryptography_keys, libpq, psutil_calls),
-    *(finalize_callbacks, native_ids, waiters, scopes),
+    *(finalize_callbacks, native_ids, waiters, scopes, thread_cache, trio_signals),
 )
 """The other modules whose `PATCHES` every world installs."""
 

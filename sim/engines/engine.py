@@ -181,8 +181,8 @@ class InProcessEngine(Engine, Protocol):
     def halt(self, *, forever: bool) -> Awaitable[None]:
         """Stop the caller at an injection point where its host was just paused, or killed if `forever`."""
 
-    def is_alone(self) -> bool:
-        """Return True if nothing else is runnable, so that yielding would change nothing."""
+    def skip_turn(self) -> bool:
+        """Return True if yielding would change nothing, and go on as if the caller had yielded."""
 
 
 class AppState(Protocol):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+import re
 import sys
 import traceback
 from collections.abc import Collection
@@ -16,9 +17,11 @@ __all__ = [
     "REFUSAL_MARK",
     "UNREACHABLE",
     "Crash",
+    "HostInterrupt",
     "find_assertion",
     "is_among",
     "is_restartable",
+    "list_attempts",
     "locate",
     "unwrap_group",
 ]
@@ -50,6 +53,10 @@ UNREACHABLE = (errno.EHOSTUNREACH, errno.ENETUNREACH, errno.EHOSTDOWN, errno.ENE
 """Connection errors for which Python has no subclass of `OSError`."""
 
 
+class HostInterrupt(KeyboardInterrupt):
+    """A SIGINT that a host sent to itself, as opposed to the user's Ctrl-C."""
+
+
 class Crash(NamedTuple):
     """An exception as text.  Keeping the exception itself would keep the program's frames alive."""
 
@@ -70,10 +77,21 @@ def is_among(error: BaseException, kinds: Collection[type[BaseException] | str])
     """Return True if an exception, or every exception in a group, has one of the types.  A name matches any base class of that name."""
     if isinstance(error, BaseExceptionGroup):
         return all(is_among(member, kinds) for member in error.exceptions)
+    if type(error) is OSError and error.errno is None:  # it may stand for the attempts at all addresses of a name
+        attempts = error.__cause__.exceptions if isinstance(error.__cause__, ExceptionGroup) else list_attempts(str(error))
+        if attempts and all(is_among(attempt, kinds) for attempt in attempts):
+            return True
     bases = list(type(error).__mro__)
     if isinstance(error, OSError) and error.errno in UNREACHABLE:
         bases.append(ConnectionError)
     return any(base in kinds or base.__name__ in kinds for base in bases)
+
+
+def list_attempts(message: str) -> list[OSError]:
+    """Return the failed connection attempts that asyncio has merged into one `OSError`.  Only its message has their errno values."""
+    if not message.startswith("Multiple exceptions: "):
+        return []
+    return [OSError(int(number), "") for number in re.findall(r"\[Errno (\d+)\]", message)]
 
 
 def find_assertion(error: BaseException) -> BaseException | None:

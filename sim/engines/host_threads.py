@@ -211,7 +211,12 @@ def start(
     else:
         waiting = machine.world.finalizers.threads
         waiting[thread] = None
-        trio.lowlevel.spawn_system_task(_follow, thread, wait, deliver, waiting, name=name)
+        try:
+            trio.lowlevel.spawn_system_task(_follow, thread, wait, deliver, waiting, name=name)
+        except RuntimeError:  # the system nursery is closed while trio finalizes async generators, but the outermost one is still open
+            root = trio.lowlevel.current_root_task()
+            assert root is not None
+            root.child_nurseries[0].start_soon(_follow, thread, wait, deliver, waiting, name=name)
 
 
 def frames_awaited_by(frame: FrameType) -> list[FrameType]:

@@ -46,6 +46,7 @@ from .installed import INSTALLED as INSTALLED
 from .installed import installed_mix
 from .keys import CompromiseKey, key_compromise
 from .membership import AddHost, RemoveHost, RollingRestart, additions, reconfigurations, removals, rolling_restarts
+from .names import AddressChange, LookupFailure, address_changes, lookup_failures
 from .packet import (
     Corrupt,
     Delay,
@@ -97,14 +98,15 @@ __all__ += ["Cancellation", "Heal", "NoticeTheft", "Preemption", "Restart", "Res
 __all__ += ["GracefulStop", "KillChild", "child_kills", "graceful_stops"]
 __all__ += ["ConnectionDrop", "ConnectionReset", "connections"]
 __all__ += ["DiskRollback", "Twin", "disk_rollbacks", "twins"]
+__all__ += ["AddressChange", "LookupFailure", "address_changes", "lookup_failures"]
 
 
 def every(cast: Cast) -> FaultMix:
     """Return a mix of the built-in kinds that can be drawn at random for the scenario that `cast` describes.
 
     Cancellations are left out.  They test the code of the clients and not the system, so a scenario must ask for them.  So are
-    kills of children, which most hosts do not have, faults of connections, which need TCP, and twins and rollbacks, which few systems
-    promise to survive.
+    kills of children, which most hosts do not have, faults of connections and names, which need sockets, and twins and rollbacks, which
+    few systems promise to survive.
     """
     mixes = [kills(), power_losses(), pauses(), outages(), partitions(), shapes(), flaps(), swizzles(), packets(), corruptions(), clocks()]
     mixes += [slow_cpus(), memory_shortages(), disk_losses(), disk_swaps(), slow_disks(), full_disks(), disk_errors(), lost_fsyncs()]
@@ -131,7 +133,7 @@ def chosen(names: str, cast: Cast, own: FaultMix | None = None) -> FaultMix:
         return _keep_limits(mix, own or FaultMix(), cast)
     # The scenario's own mix says whether its handlers may be cancelled.
     mix |= FaultMix([kind for kind in own or () if kind[0] == Cancellation.kind()]) or cancellations()
-    mix |= child_kills() | connections() | twins() | disk_rollbacks()
+    mix |= child_kills() | connections() | twins() | disk_rollbacks() | lookup_failures() | address_changes()
     wanted = [name.strip() for name in names.split(",")]
     mix |= installed_mix([name for name in wanted if name not in mix.names()])
     mix |= FaultMix([kind for kind in own or () if kind[0] not in mix.names()])

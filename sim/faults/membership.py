@@ -60,16 +60,25 @@ class RemoveHost(Fault, frozen=True):
     """A host and its disk are removed permanently (a decommissioned machine).
 
     The host counts as impaired for the rest of the run.  Acknowledged data must survive on the other hosts.  `duration` is ignored.
+
+    The kill closes its connections, and then nothing answers at its address.  With `silent=False`, and in a real run, its kernel still
+    refuses connections.  A schedule file without `silent` means False.
     """
 
     _kp_length_field: ClassVar[str | None] = None
     target: str
+    silent: bool = True
     for_real: ClassVar[bool] = True
+    if_not_stored: ClassVar[Mapping[str, object]] = {"silent": False}
 
     @classmethod
     def draw(cls, random: Random, cast: Cast) -> Self:
         """Draw a target."""
         return cls(target=target_of(random, cast))
+
+    def describe(self) -> str:
+        """Return a description such as `remove-host n1`."""
+        return f"{self.kind()} {self.target}"
 
     def strike(self, world: FaultWorld[MachineT]) -> FaultOutcome:
         """Remove the target, unless it is the last host or the budget forbids it."""
@@ -79,6 +88,8 @@ class RemoveHost(Fault, frozen=True):
         if not affords(world, [machine.name]):
             return FaultOutcome("over-budget")
         world.membership.remove(machine, world.strike_index)
+        if self.silent:
+            machine.disconnect()
         return FaultOutcome("struck", (machine.name,))
 
 

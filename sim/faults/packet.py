@@ -18,8 +18,9 @@ import msgspec
 
 from ..base.limits import Hosts, Limits
 from ..fault import Cast, Fault, FaultMix, FaultOutcome, duration_of, log_uniform, target_of
+from ..net.cuts import Link
 from ..net.link_effects import LinkEffect
-from ..net.network import LATENCY, Link
+from ..net.network import LATENCY
 from ..schedule import Noise
 from .effects import watch_count
 from .parameters import check_not_negative, check_positive

@@ -15,7 +15,7 @@ import msgspec
 from ..base.limits import Hosts, Limits
 from ..budget import affords
 from ..fault import Cast, Fault, FaultMix, FaultOutcome, duration_of, log_uniform, target_of
-from ..net.network import Link
+from ..net.cuts import Block, LinkSet
 from ..noise import keyed_integer
 from .parameters import check_interval
 
@@ -35,7 +35,7 @@ _Partition = TypeVar("_Partition", bound="Partition")
 class _Links(NamedTuple):
     """The links of one cut, the hosts on its smaller side, and whether it separates those hosts from outsiders or clients."""
 
-    links: tuple[Link, ...]
+    links: LinkSet
     inside: tuple[str, ...]
     external: bool
 
@@ -78,7 +78,7 @@ class _Cut(Fault, frozen=True, kw_only=True):
         if not self.system:
             links = []
         others = self._kp_list_others(world)
-        return _Links((*links, *_between(shape, inside, others)), tuple(inside), external=bool(others))
+        return _Links(LinkSet([*links, *_between(shape, inside, others)]), tuple(inside), external=bool(others))
 
     def _kp_list_others(self, world: FaultWorld[MachineT]) -> list[str]:
         """Return the selected hosts outside the system."""
@@ -159,7 +159,8 @@ class Partition(_Cut, frozen=True):
         rest = [host for host in world.system if host not in side] if self.system else []
         others = [host for host in dict.fromkeys((*self._kp_list_others(world), *self.lost_clients)) if host in world.machines]
         others = [host for host in others if host not in (*side, *rest)]
-        return _Links((*_between(shape, side, rest), *_between(shape, inside, others)), tuple(inside), external=bool(others))
+        blocks = [*_between(shape, side, rest), *_between(shape, inside, others)]
+        return _Links(LinkSet(blocks), tuple(inside), external=bool(others))
 
     def strike(self, world: FaultWorld[MachineT]) -> FaultOutcome:
         """Cut the links for `duration` seconds."""
@@ -171,8 +172,8 @@ class Partition(_Cut, frozen=True):
 
 def cut_off(world: FaultWorld[MachineT], inside: Sequence[str], duration: float) -> FaultOutcome:
     """Cut all links between these hosts and the rest of the system for `duration` seconds."""
-    links = _between("isolate", inside, [host for host in world.system if host not in inside])
-    return _cut_for(world, _Links(tuple(links), tuple(inside), external=False), duration)
+    links = _between("isolate", inside, _list_rest(world.system, inside))
+    return _cut_for(world, _Links(LinkSet(links), tuple(inside), external=False), duration)
 
 
 def _cut_for(world: FaultWorld[MachineT], plan: _Links, duration: float) -> FaultOutcome:
@@ -184,24 +185,29 @@ def _cut_for(world: FaultWorld[MachineT], plan: _Links, duration: float) -> Faul
     return FaultOutcome("struck", plan.inside)
 
 
-def _links(shape: str, system: Sequence[str], name: str) -> tuple[list[Link], list[str]]:
+def _links(shape: str, system: Sequence[str], name: str) -> tuple[list[Block], list[str]]:
     """Return the links that `shape` cuts, and the hosts on the smaller side."""
     count, first = len(system), system.index(name)
     ring = [system[(first + step) % count] for step in range(count)]
     if shape == "majorities-ring":
         seen = {host: {ring[(place + step) % count] for step in range(count // 2 + 1)} for place, host in enumerate(ring)}
-        return [(peer, host) for host in ring for peer in ring if peer not in seen[host]], [name]
+        return [Block([peer for peer in ring if peer not in seen[host]], [host]) for host in ring], [name]
     if shape == "bridge":
         one, other = ring[1 : 1 + (count - 1) // 2], ring[1 + (count - 1) // 2 :]
         return _between(shape, one, other), one
     inside = ring[: max((count - 1) // 2, 1)] if shape == "halves" else [name]
-    return _between(shape, inside, [host for host in system if host not in inside]), inside
+    return _between(shape, inside, _list_rest(system, inside)), inside
 
 
-def _between(shape: str, inside: Sequence[str], outside: Sequence[str]) -> list[Link]:
+def _list_rest(system: Sequence[str], inside: Sequence[str]) -> list[str]:
+    side = frozenset(inside)
+    return [host for host in system if host not in side]
+
+
+def _between(shape: str, inside: Sequence[str], outside: Sequence[str]) -> list[Block]:
     """Return the links between two sides, in the directions that `shape` cuts."""
-    inward = [(b, a) for a in inside for b in outside]
-    outward = [(a, b) for a in inside for b in outside]
+    inward = [Block(outside, inside, by_receiver=True)]
+    outward = [Block(inside, outside)]
     return {"inbound": inward, "outbound": outward}.get(shape, inward + outward)
 
 
@@ -222,14 +228,14 @@ def _cut(world: FaultWorld[MachineT], plan: _Links, action: int) -> Callable[[],
     for name in plan.cut_off:
         world.machines[name].external_cuts += 1
     stop_watching = world.watch_effect(action, lambda: world.network.count_affected("cut", plan.links))
-    cause = world.incident("cut", None, world.strike_index, links=plan.links, inside=plan.inside)
+    cause = world.incident("cut", None, world.strike_index, links=plan.links.listed, inside=plan.inside)
 
     def heal() -> None:
         stop_watching()
         world.network.heal(plan.links)
         for name in plan.cut_off:
             world.machines[name].external_cuts -= 1
-        world.incident("heal", None, cause, links=plan.links)
+        world.incident("heal", None, cause, links=plan.links.listed)
 
     return heal
 

@@ -56,7 +56,7 @@ class FileSystem:
         self.dropped: list[list[Dropped]] = []
         self.mirrored: set[str] = set()
         self._ext4 = persistence == EXT4
-        self._changes = self._nodes = self._used = 0
+        self._changes = self._nodes = self._used = self._unjournaled = 0
         self._implied = _FIRST_IMPLIED
         self._truncated: dict[Inode, None] = {}
         """Under `ext4`, the files with a truncation that the next commit makes durable."""
@@ -73,6 +73,7 @@ class FileSystem:
             directory.system = True
             directory.temporary = not self.legacy and path in TEMPORARY
         if not self.legacy:
+            self.root.implied["dev"].implied["shm"].device = 2
             self.root.implied["dev"].devices = {name: Device(2 * _FIRST_IMPLIED + place, name) for place, name in enumerate(DEVICES)}
 
     # -- names ------------------------------------------------------------------------------------
@@ -94,7 +95,7 @@ class FileSystem:
         """Apply a change of names to the cached state, and add it to the journal."""
         change = JournalEntry(self._number_change(), self.boundary, operation, node, entries, ordered or self.persistence != POSIX)
         for (directory, name), new in entries.items():
-            old = directory.entries.get(name)
+            old = directory.entries.get(name) or self.pop_unjournaled(directory, name)
             if old is not None:
                 old.links -= 1
                 old.changed = self.now
@@ -111,13 +112,28 @@ class FileSystem:
     def create_file(self, directory: Directory, name: str, mode: int = 0o644, *, ordered: bool = False) -> Inode:
         """Add an empty file.  With `ordered`, here and below, the change keeps its order with other ordered changes."""
         inode = Inode(self._number_node(), mode, self.now)
-        _inherit_group(directory, inode)
+        _inherit(directory, inode)
         inode.created = self._record("create", inode, {(directory, name): inode}, ordered=ordered).number
         return inode
 
     def create_unnamed(self, mode: int) -> Inode:
         """Return an empty file that has no name until `link` gives it one, as `O_TMPFILE` does."""
         return Inode(self._number_node(), mode, self.now)
+
+    def add_unjournaled(self, directory: Directory, name: str, mode: int) -> None:
+        """Add an empty file without a change of the disk, so that the numbers of all other changes and nodes stay."""
+        self._unjournaled += 1
+        inode = Inode(3 * _FIRST_IMPLIED + self._unjournaled, mode, self.now)
+        inode.links = 1
+        _inherit(directory, inode)
+        directory.unjournaled = {**directory.unjournaled, name: inode}
+
+    def pop_unjournaled(self, directory: Directory, name: str) -> Node | None:
+        """Remove and return the file that `add_unjournaled` has added under a name, if there is one."""
+        node = directory.unjournaled.get(name)
+        if node is not None:
+            directory.unjournaled = {other: each for other, each in directory.unjournaled.items() if other != name}
+        return node
 
     def preload(self, directory: Directory, name: str, content: bytes, mode: int) -> Inode:
         """Add a durable file, as if it had been there before the run."""
@@ -135,7 +151,7 @@ class FileSystem:
     def create_symlink(self, directory: Directory, name: str, target: str) -> None:
         """Add a symbolic link."""
         link = Symlink(self._number_node(), target, self.now)
-        _inherit_group(directory, link)
+        _inherit(directory, link)
         self._record("symlink", link, {(directory, name): link})
 
     def create_directory(self, parent: Directory, name: str, mode: int) -> None:
@@ -147,7 +163,7 @@ class FileSystem:
         else:
             directory = Directory(self._number_node(), mode, self.now)
             directory.links = 0
-            _inherit_group(parent, directory)
+            _inherit(parent, directory)
             directory.created = self._record("mkdir", directory, {(parent, name): directory}).number
 
     def imply(self, parent: Directory, name: str) -> Directory:
@@ -173,7 +189,8 @@ class FileSystem:
 
     def unlink(self, directory: Directory, name: str, *, ordered: bool = False) -> None:
         """Remove a name of a file."""
-        self._record("remove", directory.entries[name], {(directory, name): None}, ordered=ordered)
+        if self.pop_unjournaled(directory, name) is None:
+            self._record("remove", directory.entries[name], {(directory, name): None}, ordered=ordered)
 
     def remove_directory(self, parent: Directory, name: str) -> None:
         """Remove an empty directory."""
@@ -186,6 +203,8 @@ class FileSystem:
 
     def move(self, source: Directory, old: str, target: Directory, new: str, *, ordered: bool = False) -> None:
         """Rename atomically, and replace what has the new name."""
+        if (unjournaled := self.pop_unjournaled(source, old)) is not None:
+            source.entries[old] = unjournaled
         if old not in source.entries:
             self._adopt(source, old)
         node = source.entries[old]
@@ -449,8 +468,9 @@ class FileSystem:
         return {path: node for path, node in walk(self.root) if isinstance(node, Inode)}
 
 
-def _inherit_group(parent: Directory, node: Node) -> None:
-    """Give a new node the group of a directory with the set-group-ID bit.  A new directory gets the bit too."""
+def _inherit(parent: Directory, node: Node) -> None:
+    """Give a new node its directory's device.  With the set-group-ID bit it also gets the group, and a new directory the bit."""
+    node.device = parent.device
     if parent.mode & stat.S_ISGID:
         node.group = parent.group
         if isinstance(node, Directory):

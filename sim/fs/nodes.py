@@ -42,6 +42,8 @@ class Node:
     """The base class of all kinds of inode.  `born`, `accessed`, `modified` and `changed` are seconds since 1970."""
 
     links = 0
+    device = 1
+    """The number of its file system.  Only `/dev/shm` has another one."""
     owner = group = 0
     flags = 0
     """The flags of `chflags`, on macOS."""
@@ -181,6 +183,8 @@ class Directory(Node):
     holds_code = False
     """Whether it is a folder of the host's project, which a reboot keeps even if the code was checked out below a temporary folder."""
     devices: Mapping[str, Device] = {}
+    unjournaled: Mapping[str, Node] = {}
+    """The files that only system calls see.  They take no part in power losses or disk faults."""
 
     def __init__(self, number: int, mode: int = 0o755, now: float = EPOCH) -> None:
         super().__init__(number, mode, now)
@@ -209,7 +213,7 @@ class Directory(Node):
 
     def find(self, name: str) -> Node | None:
         """Return the node that system calls find under a name."""
-        node = self.entries.get(name)
+        node = self.entries.get(name) or self.unjournaled.get(name)
         if node is not None:
             return node
         child = self.implied.get(name)
@@ -218,7 +222,7 @@ class Directory(Node):
     def names(self) -> list[str]:
         """Return the names that system calls find, in no particular order."""
         implied = (name for name, child in self.implied.items() if (child.system or child.in_use) and name not in self.entries)
-        return [*self.entries, *implied, *self.devices]
+        return [*self.entries, *implied, *self.devices, *self.unjournaled]
 
     def path(self, name: str = "") -> str:
         """Return the path of this directory, or of an entry of it, without a leading slash."""

@@ -13,6 +13,7 @@ looks like a job at first, because its program in `hosts` is a placeholder that 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
+from functools import cached_property
 from typing import Any, Generic, Protocol, TypeVar
 
 from ..base.user_errors import AuthorError
@@ -116,10 +117,14 @@ class Roster(Generic[_Machine]):
         """The names of the past and present system hosts, except the jobs."""
         return tuple(name for name in self.owner.system if name not in self.jobs)
 
-    @property
+    @cached_property
     def members(self) -> tuple[str, ...]:
         """The names of the system hosts that have not been removed."""
         return tuple(name for name in self.owner.system if self.owner.machines[name].role != REMOVED)
+
+    def note_change(self) -> None:
+        """Recompute `members` at its next use, because a host was added or removed."""
+        vars(self).pop("members", None)
 
     def spare(self, name: str = "") -> _Machine | None:
         """Return the unused spare called `name`, or the first unused spare if `name` is empty.  Return None if there is none."""
@@ -130,6 +135,7 @@ class Roster(Generic[_Machine]):
         """Add a spare machine to the system and start it."""
         machine.role = "system"
         self.owner.system = (*self.owner.system, machine.name)
+        self.note_change()
         self.owner.incident("add", machine.name, cause)
         self.owner.start(machine)
         if self.owner.scenario is not None:
@@ -139,6 +145,7 @@ class Roster(Generic[_Machine]):
         """Kill a machine and remove it from the system permanently."""
         self.owner.kill(machine, cause=cause)
         machine.role = REMOVED
+        self.note_change()
         self.owner.incident("remove", machine.name, cause)
         if self.owner.scenario is not None:
             self.owner.scenario.removed(self.owner, machine.name)

@@ -1,7 +1,8 @@
 """The IP addresses of hosts.  Each machine has an IPv4 and an IPv6 address, and its name resolves to both.
 
-The n-th machine in order of declaration, counting from 1, is `10.0.x.y` and `fd00::n`.  Addresses are stored as strings in their shortest
-form.  An IPv4-mapped address such as `::ffff:10.0.0.1` is stored as IPv4.
+The n-th machine in order of declaration, counting from 1, is `10.0.x.y` and `fd00::n`.  After its m-th move it is `10.m.x.y` and
+`fd00::m:n`.  Addresses are stored as strings in their shortest form.
+An IPv4-mapped address such as `::ffff:10.0.0.1` is stored as IPv4.
 """
 
 from __future__ import annotations
@@ -9,7 +10,6 @@ from __future__ import annotations
 import socket
 from functools import lru_cache
 from ipaddress import IPv4Address, IPv6Address, ip_address
-from operator import index as as_integer
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -17,15 +17,16 @@ if TYPE_CHECKING:
 
 __all__ = [
     "ANYWHERE",
+    "LOOPBACK",
     "Endpoint",
     "addresses_of",
     "canonical",
+    "find_own_addresses",
     "format_endpoint",
+    "has_left",
     "is_loopback",
     "machine_at",
-    "parse",
     "parse_numeric",
-    "resolve",
     "source_for",
 ]
 
@@ -36,12 +37,26 @@ ANYWHERE = ("0.0.0.0", "::")  # noqa: S104  # constants only; nothing is bound
 LOOPBACK = ("127.0.0.1", "::1")
 
 _V4, _V6 = int(IPv4Address("10.0.0.0")), int(IPv6Address("fd00::"))
+_MOVE = 1 << 16
+"""The distance between the successive addresses of a machine."""
 
 
 @lru_cache(4096)
-def addresses_of(index: int) -> tuple[str, str]:
-    """Return the IPv4 and IPv6 addresses of the machine with this zero-based index."""
-    return str(IPv4Address(_V4 + index + 1)), str(IPv6Address(_V6 + index + 1))
+def addresses_of(index: int, moves: int = 0) -> tuple[str, str]:
+    """Return the IPv4 and IPv6 addresses of the machine with this zero-based index, after it has moved `moves` times."""
+    offset = moves * _MOVE + index + 1
+    return str(IPv4Address(_V4 + offset)), str(IPv6Address(_V6 + offset))
+
+
+def find_own_addresses(machine: KernelHost) -> tuple[str, str]:
+    """Return the IPv4 and IPv6 addresses that a machine has now."""
+    owner = machine.identity
+    return addresses_of(owner.index, owner.moves)
+
+
+def has_left(machine: KernelHost, address: str) -> bool:
+    """Return True if an address that leads to a machine is one from before its latest move."""
+    return machine.identity.moves > 0 and not is_loopback(address) and address not in find_own_addresses(machine)
 
 
 @lru_cache(4096)
@@ -80,18 +95,20 @@ def _index(address: str) -> int:
 
 
 def machine_at(world: KernelWorld, asking: KernelHost, address: str) -> KernelHost | None:
-    """Return the machine that `asking` reaches at `address`, or None."""
+    """Return the machine that `asking` reaches at `address`, or None.  An old address still leads to its machine."""
     if is_loopback(address) or address in ANYWHERE:
         return asking
-    index = _index(address)
+    moves, index = divmod(_index(address), _MOVE)
     machines = world.machines_by_index
-    return machines[index] if 0 <= index < len(machines) else None
+    if index < len(machines) and 0 <= moves <= machines[index].moves:
+        return machines[index]
+    return None
 
 
 def source_for(machine: KernelHost, target: str) -> str:
     """Return the source address with which `machine` sends to `target`."""
     v6 = ":" in target
-    return LOOPBACK[v6] if is_loopback(target) else addresses_of(machine.identity.index)[v6]
+    return LOOPBACK[v6] if is_loopback(target) else find_own_addresses(machine)[v6]
 
 
 def format_endpoint(endpoint: Endpoint, family: int) -> tuple[str, int] | tuple[str, int, int, int]:
@@ -100,49 +117,3 @@ def format_endpoint(endpoint: Endpoint, family: int) -> tuple[str, int] | tuple[
     if family == socket.AF_INET:
         return address, port
     return (address if ":" in address else f"::ffff:{address}"), port, 0, 0
-
-
-def resolve(world: KernelWorld, name: str) -> tuple[str, ...]:
-    """Return the addresses of the host called `name`, IPv4 first, or an empty tuple."""
-    name = name.rstrip(".").lower()
-    if name == "localhost":
-        return LOOPBACK
-    index = world.dns_indexes.get(name)
-    return () if index is None else addresses_of(index)
-
-
-def parse(world: KernelWorld, family: int, address: object) -> Endpoint:
-    """Convert the address argument of `bind` or `connect` to an endpoint.
-
-    Raises:
-        TypeError: It is not a (host, port) tuple.
-        OverflowError: The port is out of range.
-        socket.gaierror: No host has that name.
-    """
-    v6 = family == socket.AF_INET6
-    if not isinstance(address, tuple) or not 2 <= len(address) <= (4 if v6 else 2):
-        raise TypeError(f"{socket.AddressFamily(family).name} address must be a tuple (host, port), not {address!r}")
-    host, port = address[0], as_integer(address[1])
-    if isinstance(host, bytes | bytearray):
-        host = host.decode("latin-1")
-    if not isinstance(host, str):
-        raise TypeError(f"str, bytes or bytearray expected, not {type(host).__name__}")
-    if not 0 <= port <= 65_535:
-        raise OverflowError("port must be 0-65535.")
-    return _find_address(world, host, v6=v6), port
-
-
-def _find_address(world: KernelWorld, host: str, *, v6: bool) -> str:
-    if host == "":
-        return ANYWHERE[v6]
-    if host == "<broadcast>":
-        host = "255.255.255.255"
-    numeric = parse_numeric(host)
-    if numeric is None:
-        found = resolve(world, host)
-        if not found:
-            raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
-        return found[v6]
-    if (":" in host) != v6:
-        raise socket.gaierror(socket.EAI_ADDRFAMILY, "Address family for hostname not supported")
-    return numeric

@@ -70,7 +70,7 @@ class DatagramSocket(SimSocket):
 
     def connect(self, address: object) -> None:
         """Set the peer."""
-        remote = self.parse_address(address)
+        remote = self.parse_destination(address)
         self.bound = self.stack.source_endpoint(self._bind_implicitly(), remote[0])
         self.peer = remote
 
@@ -101,7 +101,7 @@ class DatagramSocket(SimSocket):
 
     def send_to(self, data: Bytes, flags: int, address: object) -> int:  # noqa: ARG002  # sending never blocks
         """Send a datagram to `address`."""
-        target = self.parse_address(address)
+        target = self.parse_destination(address)
         if not target[1]:
             raise_errno(EINVAL)
         return self._transmit(bytes(data), target)

@@ -294,9 +294,17 @@ class Description:
     # -- waking -----------------------------------------------------------------------------------
 
     def wait(self, direction: str) -> Awaitable[object]:
-        """Wait in a trio task until the description is ready to "read" or to "write"; see `SocketWaiters`."""
-        ready = self.readable if direction == "read" else self.writable
-        return checkpoint() if ready else self.waiting.wait(direction)  # noqa: ASYNC105  # the caller awaits it
+        """Wait in a trio task until the description may be ready to "read" or to "write"; see `SocketWaiters`."""
+        return checkpoint() if self._is_ready(direction) else self.waiting.wait(direction)  # noqa: ASYNC105  # the caller awaits it
+
+    async def wait_until_ready(self, direction: str) -> None:
+        """Wait like `wait`, and again after an event that has left the description unready."""
+        await self.wait(direction)
+        while not self._is_ready(direction):
+            await self.waiting.wait(direction)
+
+    def _is_ready(self, direction: str) -> bool:
+        return self.readable if direction == "read" else self.writable
 
     def wake(self, *, readers: bool, writers: bool, run: bool = True) -> None:
         """Wake the tasks and threads that wait for this description, unless its program is dead.  With `run`, run their host too."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from errno import EBADF, EMFILE
 from heapq import heappop, heappush
 from typing import TYPE_CHECKING
@@ -127,3 +127,23 @@ class DescriptorTable:
             collection.clear()
         self._first = self._last + 1
         self.limit = OPEN_FILES
+
+    # -- called by trio's I/O manager -------------------------------------------------------------
+
+    def wait(self, number: int, direction: str) -> Awaitable[object] | None:
+        """Wait until a descriptor is ready to "read" or to "write".  Return None for a real descriptor.
+
+        Raises:
+            OSError: The descriptor is closed.
+        """
+        description = self.open.get(number)
+        if description is not None:
+            return description.wait_until_ready(direction)
+        if 0 <= number < FIRST_DESCRIPTOR:
+            return None
+        return raise_errno(EBADF)
+
+    def interrupt(self, number: int) -> None:
+        """Fail the tasks that wait for a descriptor, because it is about to be closed."""
+        if number in self.open:
+            self.open[number].waiting.interrupt()

@@ -4,18 +4,22 @@ from __future__ import annotations
 
 import os
 import sys
-from errno import EOPNOTSUPP
+from collections.abc import Iterable
+from errno import EINVAL, EOPNOTSUPP
 from math import isnan
 from operator import index
 from typing import Any, NoReturn
 
 from ..engines.refused_calls import note_refusal
 
-__all__ = ["INT_MAX", "check_int", "check_seconds", "check_socket_timeout", "raise_errno", "refuse"]
+__all__ = ["INT_MAX", "MOST_BUFFERS", "check_buffers", "check_int", "check_seconds", "check_socket_timeout", "raise_errno", "refuse"]
 
 INT_MAX = 2**31 - 1
 _LONGEST_SECONDS = 2**63 / 1e9
 """CPython keeps a time as 64 bits of nanoseconds."""
+
+MOST_BUFFERS = 1024
+"""Linux's IOV_MAX."""
 
 
 def raise_errno(error: int) -> NoReturn:
@@ -70,3 +74,11 @@ def check_socket_timeout(value: Any) -> float | None:
     if seconds < 0:
         raise ValueError("Timeout value out of range")
     return seconds
+
+
+def check_buffers(buffers: Iterable[Any]) -> list[Any]:
+    """Return the buffers of `readv` or `writev` as a list, or raise EINVAL if there are too many."""
+    listed = list(buffers)
+    if len(listed) > MOST_BUFFERS:
+        raise_errno(EINVAL)
+    return listed

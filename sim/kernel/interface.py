@@ -4,6 +4,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
@@ -13,6 +14,7 @@ if TYPE_CHECKING:
     from ..disk import DiskImage
     from ..injecting.targeting import ArmedFault, Targeting
     from .localhost import Localhost
+    from .names import Resolver
     from .segment import Segment
     from .stack import NetworkStack
     from .tcp import TcpConnection
@@ -43,7 +45,7 @@ class KernelWorld(EngineWorld, Protocol):
     """The members of `World` that a network stack uses."""
 
     targeting: Targeting[Any]
-    dns_indexes: dict[str, int]
+    resolver: Resolver
 
     @property
     def machines(self) -> Mapping[str, KernelHost]: ...
@@ -60,6 +62,8 @@ class KernelHost(EngineHost, Protocol):
 
     stopping: Callable[[], None] | None
     index: int
+    moves: int
+    affected: Counter[str]
     powered: bool
     sends: int
     slices: int

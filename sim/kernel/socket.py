@@ -8,9 +8,10 @@ import struct
 from errno import EINVAL, EOPNOTSUPP
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from .address import ANYWHERE, Endpoint, format_endpoint, parse
+from .address import ANYWHERE, LOOPBACK, Endpoint, format_endpoint
 from .description import Bytes, Description
 from .errors import raise_errno
+from .names import parse_endpoint
 from .options import UNOBSERVABLE, SocketOptions
 
 if TYPE_CHECKING:
@@ -71,7 +72,16 @@ class SimSocket(Description):
 
     def parse_address(self, address: object) -> Endpoint:
         """Convert an address argument to an endpoint."""
-        return parse(self.machine.world, self.family, address)
+        return parse_endpoint(self.machine, self.family, address)
+
+    def parse_destination(self, address: object) -> Endpoint:
+        """Convert the address of a peer to an endpoint.  As on Linux, a wildcard means the socket's own address, or else loopback."""
+        where, port = self.parse_address(address)
+        if where not in ANYWHERE:
+            return where, port
+        if where == ANYWHERE[0] and self.bound is not None and self.bound[0] not in ANYWHERE:
+            return self.bound[0], port
+        return LOOPBACK[":" in where], port
 
     def getsockname(self) -> Any:
         """Return the local address and port."""
@@ -140,9 +150,6 @@ class SimSocket(Description):
     def connect(self, address: object) -> None:
         """Connect to `address`."""
         raise NotImplementedError
-
-    def finish_connect(self) -> None:
-        """Report the result of a connection attempt that was in progress."""
 
     def shutdown(self, how: int) -> None:
         """End one direction of the socket, or both."""

@@ -9,7 +9,7 @@ from functools import partial
 from socket import getdefaulttimeout
 from typing import TYPE_CHECKING, Any
 
-from .address import ANYWHERE, Endpoint, addresses_of, is_loopback, machine_at, source_for
+from .address import ANYWHERE, Endpoint, find_own_addresses, is_loopback, machine_at, source_for
 from .descriptors import FIRST_DESCRIPTOR, DescriptorTable
 from .errors import check_socket_timeout, raise_errno
 from .localhost import FIRST_EPHEMERAL, LAST_EPHEMERAL, TCP, UDP, is_local
@@ -82,7 +82,7 @@ class NetworkStack:
         Raises:
             OSError: The address is not local.
         """
-        if address not in ANYWHERE and not is_loopback(address) and address not in addresses_of(self.machine.identity.index):
+        if address not in ANYWHERE and not is_loopback(address) and address not in find_own_addresses(self.machine):
             raise_errno(EADDRNOTAVAIL)
 
     def claim(self, socket: SimSocket, address: str, port: int) -> int:

@@ -141,7 +141,7 @@ class StreamSocket(SimSocket):
 
     def connect(self, address: object) -> None:
         """Connect to `address`, or report the result of an earlier attempt."""
-        remote = self.parse_address(address)
+        remote = self.parse_destination(address)
         if self._listener is not None:
             raise_errno(EISCONN)
         unfinished = EALREADY
@@ -156,7 +156,7 @@ class StreamSocket(SimSocket):
                 self.wait_until(lambda: not self._attempting, Deadline(self.send_timeout))
             if self._attempting:
                 raise_errno(unfinished)
-            self.finish_connect()
+            self._finish_connect()
 
     def _start_connect(self, remote: Endpoint) -> None:
         local = self.stack.source_endpoint(self._bind_implicitly(), remote[0])
@@ -169,7 +169,7 @@ class StreamSocket(SimSocket):
     def _attempting(self) -> bool:
         return self._connection is not None and self._connection.attempting
 
-    def finish_connect(self) -> None:
+    def _finish_connect(self) -> None:
         """Report the result of a connection attempt, once."""
         connection = self._connection
         if connection is None:  # another thread has seen the failure

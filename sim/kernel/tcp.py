@@ -29,7 +29,7 @@ from math import inf
 from typing import TYPE_CHECKING, NamedTuple
 
 from ...properties._secrets.masking import LONGEST_SECRET, note_text
-from .address import Endpoint
+from .address import Endpoint, has_left
 from .errors import raise_errno
 from .segment import ACK, DATA, FIN, RST, SYN, SYN_ACK, Segment
 
@@ -339,7 +339,8 @@ class TcpConnection:
 
     def reaches(self, other: TcpConnection) -> bool:
         """Return True if a probe would reach the machine of the other end, and its answer would come back."""
-        return not self.is_dropped and self.stack.reaches(other.stack.machine)
+        peer = other.stack.machine
+        return not self.is_dropped and self.stack.reaches(peer) and not has_left(peer, self.remote[0])
 
     def _hears(self, other: TcpConnection) -> bool:
         return not self.is_dropped and self.stack.hears(other.stack)

@@ -20,6 +20,7 @@ from weakref import proxy
 
 from ...properties.history import Value
 from ...properties.values import CopyError, restore
+from ..kernel.address import has_left
 from ..kernel.localhost import Localhost
 from ..kernel.segment import DATA, DATAGRAM, FIN, UNREACHABLE, Segment
 from ..kernel.stack import LOOPBACK
@@ -31,6 +32,7 @@ from ..recording.plaintext import Ciphertext
 from ..recording.trace import TRACED_BYTES, ServerSegment, TracedEnding, TracedSegment
 from . import broadcasts
 from .corruption import corrupt_value
+from .cuts import Cuts, Link, LinkSet
 from .link_effects import ActiveLinkEffects, LinkEffect
 from .twins import Pair, TwinRoutes
 
@@ -45,8 +47,6 @@ ARRIVAL = 2
 
 _BUS_OFFSET = 10_000
 """The distance from the port of a node of Redis Cluster to the port of its bus."""
-
-Link = tuple[str, str]
 
 
 class _World(MachineWorld, Protocol):
@@ -78,7 +78,8 @@ class Network:
     def __init__(self, world: _World) -> None:
         self._world = world
         self._arrive = self.arrive  # bound once, and not for every message
-        self._cuts: dict[Link, int] = {}
+        self._cuts = Cuts()
+        self._cut_senders = self._cuts.receivers  # a dictionary, because each message tests it
         self._troubles: dict[Link, ActiveLinkEffects] = {}
         self._affected: Counter[tuple[str, str, str]] = Counter()
         self._dropped_ends: list[TcpConnection] = []
@@ -107,6 +108,8 @@ class Network:
         `how` is the reason for a drop, such as `cut` or `lost`.  On a link with an active fault it can also be `sent`, `duplicated`,
         `late`, `corrupt` or `partial broadcast`.
         """
+        if isinstance(links, LinkSet):  # most links of a large partition carry nothing
+            return sum(count for (why, sender, to), count in self._affected.items() if why == how and (sender, to) in links)
         return sum(self._affected[how, sender, to] for sender, to in links)
 
     def _note_affected(self, how: str, message: Delivery) -> None:
@@ -142,17 +145,11 @@ class Network:
 
     def cut(self, links: Iterable[Link]) -> None:
         """Add one cut to each directed link."""
-        for link in links:
-            self._cuts[link] = self._cuts.get(link, 0) + 1
+        self._cuts.add(links)
 
     def heal(self, links: Iterable[Link]) -> None:
         """End one cut of each link."""
-        for link in links:
-            left = self._cuts.get(link, 0) - 1
-            if left > 0:
-                self._cuts[link] = left
-            else:
-                self._cuts.pop(link, None)
+        self._cuts.remove(links)
 
     def heal_all(self) -> None:
         """End every cut."""
@@ -161,13 +158,17 @@ class Network:
     def is_cut(self, sender: str, to: str) -> bool:
         """Return True if the link from `sender` to `to` is cut."""
         if self.twins is None:
-            return (sender, to) in self._cuts
-        return self._name_link(sender, to) in self._cuts or self.twins.separates(sender, to)
+            return self._cuts.has(sender, to)
+        return self._cuts.has(*self._name_link(sender, to)) or self.twins.separates(sender, to)
+
+    def find_separated(self, host: str) -> frozenset[str]:
+        """Return the hosts whose link from or to `host` is cut."""
+        return self._cuts.find_separated(host)
 
     @property
     def cuts(self) -> tuple[Link, ...]:
         """The links that are cut now, sorted."""
-        return tuple(sorted(self._cuts))
+        return self._cuts.list_links()
 
     # -- link faults ------------------------------------------------------------------------------
 
@@ -240,7 +241,7 @@ class Network:
             machine.asked_at = now
         if log.trace is not None:
             log.traced(index, "send", machine.name, None, {"to": to, "body": body, "boundary": machine.sends})
-        if self._cuts or self._troubles or not world.noise.quiet or machine.clock.send_delay or self.twins:
+        if self._cut_senders or self._troubles or not world.noise.quiet or machine.clock.send_delay or self.twins:
             self._route(machine, target, message, len(payload))
         else:  # the common case: no fault or noise can affect it
             heappush(world.heap, (now + self.latency, ARRIVAL, machine.index, machine.sends, self._arrive, (message, target)))
@@ -269,7 +270,7 @@ class Network:
     def _route(self, machine: Machine, target: Machine, message: Delivery, size: int) -> None:
         """Apply cuts, link faults and noise to a message, and schedule its arrival unless it is lost or held."""
         world, to, now = self._world, target.name, message.sent
-        if (self._cuts or self.twins) and self.is_cut(machine.name, to):
+        if (self._cut_senders or self.twins) and self.is_cut(machine.name, to):
             self._drop_at_cut(message)
             return
         noise = world.noise
@@ -355,7 +356,7 @@ class Network:
         `held` marks a queued message that is delivered on resume.  It has already crossed its link.
         """
         message, target = item
-        if (self._cuts or self.twins) and not held and self.is_cut(message.sender, message.to):
+        if (self._cut_senders or self.twins) and not held and self.is_cut(message.sender, message.to):
             self._drop_at_cut(message)
             return
         world = self._world
@@ -414,6 +415,9 @@ class Network:
         if self._dropped_ends and segment.is_dropped:  # it never reaches the host, so it is not an injection point
             self._drop(message, "connection-drop")
             return
+        if has_left(target, segment.target[0]):
+            self._drop(message, "moved")
+            return
         target.deliveries += 1
         if target.armed and target.alive:
             world.targeting.hit(target, "deliver", peer=self._name_peer(message), body=None if segment.secret else segment.data or None)
@@ -440,7 +444,7 @@ class Network:
 
     def _drop_at_cut(self, message: Delivery) -> None:
         """Drop a message that has no link, because of a partition or else because a twin is apart."""
-        is_partitioned = self._name_link(message.sender, message.to) in self._cuts
+        is_partitioned = self._cuts.has(*self._name_link(message.sender, message.to))
         self._drop(message, "cut" if is_partitioned else "apart")
 
     def _drop(self, message: Delivery, why: str) -> None:

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, NamedTuple
 import msgspec
 
 from ..base.frames import is_installed, is_program
-from ..engines.host_errors import UNREACHABLE, Crash
+from ..engines.host_errors import UNREACHABLE, Crash, is_among, list_attempts
 from ..recording.outcomes import Handling
 from .protocol import HOME
 from .traps import name_system_call
@@ -91,6 +91,8 @@ class GuestError(msgspec.Struct, frozen=True):
     frames: list[_Frame]
     cause_frames: list[_Frame]
     has_assertion: bool = False
+    attempts: list[_ErrorType] = []
+    """The connection attempts from whose errors an `OSError` was raised."""
 
 
 @dataclass
@@ -157,7 +159,12 @@ class Failures:
                 self._judge(error, Handling.LOGGED, is_abandoned=error.origin is _Origin.LOOP)
 
     def _is_tolerated(self, error: GuestError) -> bool:
-        return all(member.is_among(self._machine.world.errors.tolerated) for member in error.members)
+        tolerated = self._machine.world.errors.tolerated
+        merged = list_attempts(error.message) if error.name == "OSError" else []
+        attempts = [is_among(attempt, tolerated) for attempt in merged] + [attempt.is_among(tolerated) for attempt in error.attempts]
+        if attempts and all(attempts):
+            return True
+        return all(member.is_among(tolerated) for member in error.members)
 
     def _keep(self, error: GuestError, *keys: str) -> None:
         self._pending.append(_Pending(keys, error))

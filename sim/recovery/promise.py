@@ -86,7 +86,7 @@ def find_damaged(world: World) -> frozenset[str]:
 def _find_finished(world: World) -> frozenset[str]:
     """Return the members whose programs have returned, and whose disks are intact.  Like jobs, they are not replicas."""
     roster = world.membership
-    machines = [world.machines[name] for name in roster.services if name in roster.members]
+    machines = [world.machines[name] for name in roster.members if name not in roster.jobs]
     ended = frozenset(machine.name for machine in machines if not machine.alive and not machine.lost_durable_data)
     if not ended:
         return ended  # saves a pass over the history

@@ -9,7 +9,6 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, ClassVar
 
-from ..kernel.address import addresses_of
 from ..processes import ProcessProgram, find_process_hosts
 from ..processes.engine import LockstepEngine
 from ..processes.errors import ServerError
@@ -211,7 +210,7 @@ def find_address(machine: Machine, name: str) -> tuple[str, int]:
     """Return the IPv4 address and the port of the server `name` in a machine's world."""
     other = machine.world.machines[name]
     assert isinstance(other.program, ServerProgram)
-    return addresses_of(other.index)[0], other.program.port
+    return machine.world.resolver.resolve(machine, name)[0], other.program.port
 
 
 def find_servers(scenario: Scenario | type[Scenario]) -> list[tuple[str, ServerProgram]]:

@@ -7,8 +7,8 @@ from typing import Any
 import apsw
 
 from ..interpose import current as running
-from ..interpose.filesystem.host_files import files_of
-from .shared_memory import SharedMemory, attach_shared_memory
+from .files import find_memory
+from .shared_memory import attach_shared_memory
 from .vfs import NAME, full_name, register
 
 __all__ = ["connect"]
@@ -31,6 +31,5 @@ def connect(path: str, **options: Any) -> apsw.Connection:
         return apsw.Connection(path, **options)
     register()
     connection = apsw.Connection(path, vfs=NAME, **options)
-    memories = files_of(machine).memories
-    attach_shared_memory(connection, memories.setdefault(full_name(machine, path), SharedMemory()))
+    attach_shared_memory(connection, find_memory(machine, full_name(machine, path)))
     return connection

@@ -9,25 +9,28 @@ from __future__ import annotations
 
 import errno
 import os
+import weakref
 from contextlib import suppress
-from ctypes import c_int
+from ctypes import c_int, c_int64
+from functools import partial
 from typing import TYPE_CHECKING
 
 from ..fs.nodes import Directory
 from ..interpose.filesystem.files import name_of, temporary_folder
-from ..interpose.filesystem.host_files import files_of
+from ..interpose.filesystem.host_files import HostFiles, files_of
 from ..interpose.filesystem.posix import remove
+from .shared_memory import SharedMemory
 
 if TYPE_CHECKING:
     from ..machine import Machine
 
-__all__ = ["DatabaseFile", "Locks", "delete", "full_name", "julian_milliseconds", "temporary_name"]
+__all__ = ["DatabaseFile", "Locks", "delete", "find_memory", "full_name", "julian_milliseconds", "temporary_name"]
 
 _READWRITE, _CREATE = 0x2, 0x4
 _NEW_JOURNALS = 0x800 | 0x4000 | 0x80000
 """The open flags of a rollback journal, a super-journal and a write-ahead log."""
-_HAS_MOVED = 20
-"""`SQLITE_FCNTL_HAS_MOVED`."""
+_MMAP_SIZE, _HAS_MOVED = 18, 20
+"""Operations of `sqlite3_file_control`."""
 _NONE, _SHARED, _RESERVED, _PENDING, _EXCLUSIVE = range(5)
 
 
@@ -100,6 +103,9 @@ class DatabaseFile:
 
     def control(self, operation: int, pointer: int) -> bool:
         """Answer a file control, and return False if it is not supported.  SQLite asks whether a database has moved before it writes."""
+        if operation == _MMAP_SIZE:
+            c_int64.from_address(pointer).value = 0  # as in a build without memory maps
+            return True
         if operation != _HAS_MOVED:
             return False
         try:
@@ -121,6 +127,26 @@ def full_name(machine: Machine, path: str) -> str:
         return files_of(machine).locate(path, follow=True).path
     except OSError:  # opening it fails, too
         return name_of(path)
+
+
+def find_memory(machine: Machine, name: str) -> SharedMemory:
+    """Return this incarnation's shared memory for the database with a full name."""
+    files = files_of(machine)
+    memory: SharedMemory = files.memories.setdefault(name, SharedMemory(partial(_show_index, weakref.ref(files), f"/{name}-shm")))
+    return memory
+
+
+def _show_index(owner: weakref.ref[HostFiles], path: str, exists: bool) -> None:
+    """Create or remove a `-shm` file.  It stays empty and has no injection points, because SQLite rebuilds the index after any crash."""
+    files = owner()
+    if files is None or not files.alive:
+        return
+    with suppress(OSError):  # the folder is gone
+        found = files.locate(path)
+        if not exists:
+            files.image.pop_unjournaled(found.parent, found.name)
+        elif found.node is None:
+            files.image.add_unjournaled(found.parent, found.name, 0o644)
 
 
 def _sync_directory(machine: Machine, name: str) -> None:

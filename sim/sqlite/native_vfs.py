@@ -25,7 +25,7 @@ from ..interpose.escapes import VFS_PREFIX
 from ..interpose.filesystem.host_files import files_of
 from ..threaded import blocking as threads
 from ..threaded.context import here
-from .files import DatabaseFile, delete, full_name, julian_milliseconds, temporary_name
+from .files import DatabaseFile, delete, find_memory, full_name, julian_milliseconds, temporary_name
 from .library import Vfs, load
 from .shared_memory import SharedMemory
 
@@ -219,7 +219,7 @@ def _open(vfs: int, name: int | None, address: int, flags: int, out_flags: int |
     if flags & _DELETE_ON_CLOSE:
         delete(host.machine, file.name)  # at once, as on Linux
     host.open[address] = file
-    _handles[address] = _Handle(vfs, host.files.memories.setdefault(file.name, SharedMemory()) if flags & _MAIN_DB else None)
+    _handles[address] = _Handle(vfs, find_memory(host.machine, file.name) if flags & _MAIN_DB else None)
     methods.value = ctypes.addressof(_METHODS)
     if out_flags:
         c_int.from_address(out_flags).value = flags

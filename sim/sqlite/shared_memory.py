@@ -10,6 +10,7 @@ The memory belongs to one incarnation of a host.  After a kill, the next connect
 from __future__ import annotations
 
 import ctypes
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 from weakref import WeakValueDictionary
 
@@ -53,9 +54,10 @@ class _File(ctypes.Structure):
 
 
 class SharedMemory:
-    """The shared memory regions of one database, and the holders of its eight locks."""
+    """The shared memory regions of one database, and the holders of its eight locks.  `show_file` creates or removes its file."""
 
-    def __init__(self) -> None:
+    def __init__(self, show_file: Callable[[bool], None] = lambda _exists: None) -> None:
+        self._show_file = show_file
         self._regions: list[ctypes.Array[ctypes.c_char]] = []
         self._shared: dict[int, set[int]] = {slot: set() for slot in range(SLOTS)}
         self._exclusive: dict[int, int] = {}
@@ -63,6 +65,8 @@ class SharedMemory:
 
     def map(self, user: int, number: int, size: int, *, extend: bool) -> int | None:
         """Return the address of a region, or None if it does not exist and `extend` is false."""
+        if not self._users:
+            self._show_file(True)
         self._users.add(user)
         while extend and len(self._regions) <= number:
             self._regions.append(ctypes.create_string_buffer(size))
@@ -95,6 +99,8 @@ class SharedMemory:
             self.lock(user, slot, 1, _SHM_UNLOCK)
         if delete or not self._users:
             self._regions.clear()
+        if delete:
+            self._show_file(False)
 
 
 _Memories = WeakValueDictionary[int, SharedMemory]

@@ -21,6 +21,7 @@ from ..engines.engine import AppState, LivelockError, TimeLimiter
 from ..engines.process_state import state_of
 from ..engines.stacks import TaskStack, list_program_entries, list_running_frames
 from ..engines.waits import Wait
+from ..trio_engine.runner import RunCall
 from .carriers import GreenletCarrier, choose_carrier
 from .context import here
 from .deadlocks import check_at_end, list_waits
@@ -69,7 +70,7 @@ class ThreadEngine:
         self.halted = self.poisoned = self.finished = self.deadlocked = self.in_trio_run = False
         self.hands_over = False
         self.may_be_trio = self.world.config.loop == "trio"
-        self.trio_main: Callable[[], Any] | None = None
+        self.trio_main: RunCall | None = None
         self.app_state: AppState | None = None
         self.runnable: deque[SimThread] = deque()
         self.timers: list[tuple[float, int, SimThread, int]] = []
@@ -208,7 +209,7 @@ class ThreadEngine:
         if self.world.config.loop == "asyncio":
             asyncio.run(result if inspect.iscoroutine(result) else _await(result))
         elif len(self.threads) == 1:
-            self.trio_main = lambda: result
+            self.trio_main = RunCall(_await, (result,))
         else:
             close_coroutine(result)
             raise TypeError('the program started threads and then returned a trio coroutine; set loop = "asyncio", or use trio.to_thread')
@@ -339,7 +340,7 @@ class ThreadEngine:
         """Return True if a thread waits only for its turn."""
         return bool(self.runnable) or (self._preemptor is not None and self._preemptor.has_suspended_threads)
 
-    def is_alone(self) -> bool:
+    def skip_turn(self) -> bool:
         """Return True if no other thread is runnable."""
         return not self.runnable
 

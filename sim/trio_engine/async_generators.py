@@ -48,6 +48,7 @@ class _SharedHooks:
     def _hooks_of(runner: _run.Runner) -> tuple[GeneratorHook | None, GeneratorHook | None]:
         """Return the hooks that trio would install for `runner`."""
         ours = sys.get_asyncgen_hooks()
+        sys.set_asyncgen_hooks(None, None)  # trio passes the generators of other libraries to the earlier hooks
         runner.asyncgens.install_hooks(runner)
         # Use a plain tuple.  This is part of a cycle, and the collector does not track the object that `sys` returns.
         hooks = (*sys.get_asyncgen_hooks(),)

@@ -10,8 +10,7 @@ current batch of runnable tasks (see `batches.py`).  The running task cannot be 
 
 from __future__ import annotations
 
-import contextvars
-from collections.abc import Awaitable, Callable, Coroutine, Generator, Mapping
+from collections.abc import Callable, Coroutine, Generator, Mapping
 from math import inf
 from typing import Any
 
@@ -25,6 +24,7 @@ from trio.lowlevel import RunVar
 from ..base.frames import innermost_location
 from ..engines.engine import AppState, EngineHost, LivelockError
 from ..engines.finalizers import abandon
+from ..engines.host_errors import HostInterrupt
 from ..engines.stacks import TaskStack
 from ..engines.wait_cycles import report_cycle
 from ..engines.waits import Wait
@@ -33,10 +33,10 @@ from .clock import HostClock
 from .deadlocks import find_task_cycle, list_task_waits
 from .delays import DelayedDeadlines
 from .handlers import HandlerWatch
-from .runner import FewInstruments, HostGenerators, HostRunner, IdleTasks, NoIO, NoKI, ParkedWakeup
-from .signals import interrupt_main_task
+from .runner import FewInstruments, HostGenerators, HostRunner, IdleTasks, NoIO, NoKI, ParkedWakeup, RunCall
+from .signals import call_in_loop
 from .stacks import list_task_stacks
-from .teardown import close_tasks
+from .teardown import close_abandoned_tasks, close_tasks
 from .thread_cache import host_threads
 from .timers import OrderedDeadlines
 from .waiters import ResumeValue, TimeLimit, TrioWaiter
@@ -61,16 +61,16 @@ class TrioEngine:
 
     Args:
         machine: The host.
-        program: The main task.
+        call: The main task, and the options of its run.
         variables: The initial values of trio's run variables.
     """
 
     __slots__ = (
-        *("_deadlines", "_delayed", "_generator", "_idle_at", "_machine", "_runner", "_trap", "_unused", "_watching"),
-        *("clock", "deadlocked", "finished", "halted", "hands_over", "poisoned", "started"),
+        *("_deadlines", "_delayed", "_generator", "_idle_at", "_is_abandoned", "_machine", "_runner", "_trap", "_unused"),
+        *("_watching", "clock", "deadlocked", "finished", "halted", "hands_over", "poisoned", "started"),
     )
 
-    def __init__(self, machine: EngineHost, program: Callable[[], Awaitable[None]], variables: Mapping[RunVar[Any], Any]) -> None:
+    def __init__(self, machine: EngineHost, call: RunCall, variables: Mapping[RunVar[Any], Any]) -> None:
         trap = machine.world.trap
         assert isinstance(trap, TaskTrap)  # the protocol of a world cannot name a class of this package
         self._machine, self._trap = machine, trap
@@ -83,8 +83,8 @@ class TrioEngine:
         self._runner = wakeup.runner = HostRunner(
             clock=clock,
             instruments=FewInstruments(),  # type: ignore[arg-type]  # it has the methods of trio's
-            io_manager=NoIO(),  # type: ignore[arg-type]  # the null object has what the loop uses
-            system_context=contextvars.Context(),
+            io_manager=NoIO(machine),  # type: ignore[arg-type]  # the null object has what the loop uses
+            system_context=call.context,
             ki_manager=NoKI(),
             strict_exception_groups=True,
             entry_queue=EntryQueue(wakeup=wakeup),  # type: ignore[arg-type]
@@ -94,7 +94,10 @@ class TrioEngine:
         )
         self._runner.postponed = draw_unused_order
         self._runner.enclosed = {}
-        self._watching = False
+        self._runner.run_call = call
+        for instrument in call.instruments:
+            self._runner.instruments.add_instrument(instrument)
+        self._watching = self._is_abandoned = False
         self._runner._locals.update(variables)
         self.clock = clock
         self.finished = self.deadlocked = False
@@ -103,7 +106,7 @@ class TrioEngine:
         self.started = False
         self._idle_at = inf
         generator: Generator[float, object, None] = unrolled_run(  # type: ignore[assignment]
-            self._runner, program, (), host_uses_signal_set_wakeup_fd=True
+            self._runner, call.main, call.args, host_uses_signal_set_wakeup_fd=True
         )
         self._generator = generator
 
@@ -122,17 +125,17 @@ class TrioEngine:
             # has no effect while nothing else is runnable or due.
             clock, deadlines = self.clock, self._deadlines
             now = clock.world.now + clock.clock.ahead
-            deadline = clock.deadline  # from the last slice, and still a lower bound
+            heap = deadlines._heap
+            deadline = heap[0][0] if heap else inf  # possibly stale, but a lower bound
             for _ in _FAST_TURNS:
                 if deadline <= now or runner.waiting_for_idle:
                     break
                 self._run_turn(runnable.popleft())
                 if self.halted:
-                    return None
-                if clock.clock.send_delay:  # a busy loop has advanced the clock
-                    now = clock.current_time()
+                    return self._end_early()
+                now = clock.world.now + clock.clock.ahead  # a blocking call advances the clock
                 heap = deadlines._heap
-                deadline = heap[0][0] if heap else inf  # possibly stale, but a lower bound
+                deadline = heap[0][0] if heap else inf
                 if deadline <= now:
                     deadline = deadlines.next_deadline()
                 if runnable:
@@ -148,8 +151,7 @@ class TrioEngine:
             if timeout <= 0.0:
                 timeout = self._settle()
         except StopIteration:
-            self.finished = True
-            return None
+            return self._finish()
         return self._end_slice(timeout)
 
     def _tick(self) -> float:
@@ -199,7 +201,7 @@ class TrioEngine:
         else:
             final = None
             task._schedule_points += 1
-            if type(message) is WaitTaskRescheduled and not task._cancel_status.effectively_cancelled:
+            if type(message) is WaitTaskRescheduled and not task._cancel_status.effectively_cancelled and not self._runner.ki_pending:
                 task._cancel_points += 1
                 task._abort_func = message.abort_func
             else:
@@ -214,11 +216,32 @@ class TrioEngine:
     def _end_slice(self, timeout: float) -> float | None:
         """Return the result of a slice after which trio's loop wants to sleep for `timeout` seconds."""
         if self.halted:
-            return None
+            return self._end_early()
         if self._runner.waiting_for_idle:
             self._idle_at = self.clock.current_time() + timeout
             return min(self.clock.deadline, self._idle_at)
         return self.clock.deadline
+
+    def _end_early(self) -> float | None:
+        """Return the result of a slice that was halted."""
+        if self.finished and not self.poisoned:
+            self._is_abandoned = True
+            close_abandoned_tasks(self._runner)
+        return None
+
+    def _finish(self) -> float | None:
+        """Return the result of the slice in which the run has ended."""
+        self.finished = True
+        runner = self._runner
+        runner.run_call.result = outcome.Error(HostInterrupt()) if runner.ki_pending else runner.main_task_outcome
+        return None
+
+    def _abandon(self, error: BaseException) -> None:
+        """End the run with the exception of a signal handler.  No task gets another turn."""
+        if not self.poisoned and not self.finished:
+            self._runner.run_call.result = outcome.Error(error)
+            self.finished = True
+            self.suspend()
 
     def _tick_with_stalls(self, delayed: DelayedDeadlines) -> float | None:
         """Run a slice in which the loop may stall before each tick.  A stall ends the slice."""
@@ -230,8 +253,7 @@ class TrioEngine:
             try:
                 timeout = self._tick()
             except StopIteration:
-                self.finished = True
-                return None
+                return self._finish()
             if timeout > 0.0 or self.halted:
                 delayed.idle = True
                 return self._end_slice(timeout)
@@ -243,6 +265,8 @@ class TrioEngine:
         if type(message) is WaitTaskRescheduled:
             task._cancel_points += 1
             task._abort_func = message.abort_func
+            if runner.ki_pending and task is runner.main_task:
+                task._attempt_delivery_of_pending_ki()
             task._attempt_delivery_of_any_pending_cancel()
         elif message is CancelShieldedCheckpoint:
             self.reschedule(task, _RESUMED)
@@ -285,6 +309,9 @@ class TrioEngine:
 
     def call(self, coroutine: Coroutine[Any, Any, Any]) -> Any:
         """Return the coroutine, which the calling task awaits."""
+        if self._is_abandoned:
+            coroutine.close()
+            raise RuntimeError("must be called from async context")  # as from trio's own functions
         return coroutine
 
     call_at_once = call
@@ -311,9 +338,18 @@ class TrioEngine:
         else:
             await trio.lowlevel.cancel_shielded_checkpoint()
 
-    def is_alone(self) -> bool:
-        """Return True if no other task is runnable."""
-        return not (self._trap.batch or self._runner.runq or self.halted)
+    def skip_turn(self) -> bool:
+        """Count a schedule point of the running task, if the loop would do nothing but resume it.  Otherwise return False."""
+        runner = self._runner
+        if self._trap.batch or runner.runq or self.halted:
+            return False
+        heap, now = self._deadlines._heap, self.clock.current_time()
+        if heap and heap[0][0] <= now and self._deadlines.next_deadline() <= now:
+            return False
+        if runner.instruments and len(runner.instruments["_all"]) > self._watching:  # the program's instruments see each turn
+            return False
+        host_threads.context["task"]._schedule_points += 1
+        return True
 
     def suspend(self) -> None:
         """End the current slice early.  The other runnable tasks wait for the next slice."""
@@ -329,7 +365,7 @@ class TrioEngine:
 
     def interrupt_main(self, handler: Callable[[], None]) -> None:
         """Call a signal handler in the event loop."""
-        interrupt_main_task(self, self._runner, handler)
+        call_in_loop(self._runner, handler, self._abandon)
 
     def check_deadlocks(self) -> None:
         """Report a cycle among the tasks, once."""
@@ -346,9 +382,9 @@ class TrioEngine:
         return list_task_stacks(self.tasks())
 
     def error(self) -> BaseException | None:
-        """Return the exception that ended the main task, or None."""
-        result = self._runner.main_task_outcome
-        return result.error if isinstance(result, outcome.Error) else None
+        """Return the exception that ended the run, or None.  If the program has called `trio.run`, that call raises it instead."""
+        call = self._runner.run_call
+        return call.result.error if isinstance(call.result, outcome.Error) and not call.has_caller else None
 
     def tasks(self) -> list[Task]:
         """Return the host's tasks, the oldest first."""
@@ -383,11 +419,11 @@ class TrioAppEngine(TrioEngine):
     def __init__(
         self,
         machine: EngineHost,
-        program: Callable[[], Awaitable[None]],
+        call: RunCall,
         variables: Mapping[RunVar[Any], Any],
         app_state: AppState,
     ) -> None:
-        super().__init__(machine, program, variables)
+        super().__init__(machine, call, variables)
         self._app_state = app_state
 
     def slice(self) -> float | None:

@@ -5,11 +5,13 @@ Every start of every host creates a runner, so these parts are also cheaper to c
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
+from contextvars import Context
+from dataclasses import dataclass, field
 from functools import partial
 from operator import itemgetter
 from types import SimpleNamespace
-from typing import Any
+from typing import Any, NoReturn, Protocol
 
 import outcome
 import trio
@@ -20,33 +22,52 @@ from trio._core._run import Runner, Task
 
 from ..engines.refused_calls import advise_host, note_refusal
 
-__all__ = ["FewInstruments", "HostGenerators", "HostRunner", "IdleTasks", "NoIO", "NoKI", "ParkedWakeup"]
+__all__ = ["FewInstruments", "HostGenerators", "HostRunner", "IdleTasks", "NoIO", "NoKI", "ParkedWakeup", "RunCall"]
 
 _ENTRY_QUEUE = "<TrioToken.run_sync_soon task>"
 
 
+class _Host(Protocol):
+    incarnation: int
+
+    @property
+    def alive(self) -> bool: ...
+    def kernel(self) -> Any: ...
+
+
 class NoIO:
-    """An I/O manager that delegates waiting to simulated sockets and rejects real descriptors."""
+    """An I/O manager that delegates waiting to simulated descriptors and rejects real ones.
 
-    def wait_readable(self, what: object) -> Awaitable[object]:
-        """Wait until a simulated socket has something to read."""
-        return self._waiting(what)("read")
+    Like trio's, its methods take a descriptor or an object with `fileno()`.
+    """
 
-    def wait_writable(self, what: object) -> Awaitable[object]:
-        """Wait until a simulated socket has room, or is connected."""
-        return self._waiting(what)("write")
+    def __init__(self, machine: _Host) -> None:
+        self._machine = machine
+        self._incarnation = machine.incarnation
 
-    def notify_closing(self, what: object) -> None:
-        """Fail the tasks that wait for a socket which is about to be closed."""
-        interrupt = getattr(what, "interrupt", None)
-        if interrupt is not None:
-            interrupt()
+    def wait_readable(self, what: Any) -> Awaitable[object]:
+        """Wait until a descriptor has something to read."""
+        return self._wait(what, "read")
 
-    def _waiting(self, what: object) -> Callable[[str], Awaitable[None]]:
-        wait: Callable[[str], Awaitable[None]] | None = getattr(what, "wait", None)
-        return wait if wait is not None else self._none(f"waiting for {what!r}")
+    def wait_writable(self, what: Any) -> Awaitable[object]:
+        """Wait until a descriptor has room, or is connected."""
+        return self._wait(what, "write")
 
-    def _none(self, name: str) -> Callable[[str], Awaitable[None]]:
+    def notify_closing(self, what: Any) -> None:
+        """Fail the tasks that wait for a descriptor which is about to be closed."""
+        if not self._is_dead():
+            self._machine.kernel().descriptors.interrupt(_get_number(what))
+
+    def _wait(self, what: Any, direction: str) -> Awaitable[object]:
+        if self._is_dead():
+            return trio.sleep_forever()  # noqa: ASYNC105  # the caller awaits it
+        waiting: Awaitable[object] | None = self._machine.kernel().descriptors.wait(_get_number(what), direction)
+        return self._none(f"waiting for {what!r}") if waiting is None else waiting
+
+    def _is_dead(self) -> bool:
+        return not self._machine.alive or self._machine.incarnation != self._incarnation
+
+    def _none(self, name: str) -> NoReturn:
         advice = "use sockets of trio, or " + advise_host("run the program with killpoint.app(..., process=True)")
         raise note_refusal(RuntimeError(f"{name}: a simulated host has no real descriptors; {advice}"), "waiting for a descriptor")
 
@@ -66,6 +87,11 @@ class NoIO:
 
     def close(self) -> None:
         """Do nothing, because nothing was opened."""
+
+
+def _get_number(what: Any) -> int:
+    number: int = what if isinstance(what, int) else what.fileno()
+    return number
 
 
 class FewInstruments(dict[str, dict[trio.abc.Instrument, None]]):
@@ -111,6 +137,23 @@ class NoKI(KIManager):
         """Do nothing, because nothing was installed."""
 
 
+@dataclass
+class RunCall:
+    """The arguments of `trio.run`, and its `result` once the run has ended.
+
+    `has_caller` is False if the host's program is itself the main task.  `interrupts_at_checkpoints` is the option
+    `restrict_keyboard_interrupt_to_checkpoints`.
+    """
+
+    main: Callable[..., Awaitable[object]]
+    args: tuple[object, ...] = ()
+    context: Context = field(default_factory=Context)
+    instruments: Sequence[trio.abc.Instrument] = ()
+    interrupts_at_checkpoints: bool = False
+    has_caller: bool = False
+    result: outcome.Outcome[Any] | None = None
+
+
 class HostRunner(Runner):
     """trio's runner, except that the `run_sync_soon` task starts only on first use.  Few programs need it.
 
@@ -118,8 +161,9 @@ class HostRunner(Runner):
     scopes that `handlers.py` has put around running tasks.
     """
 
-    __slots__ = ("enclosed", "postponed")
+    __slots__ = ("enclosed", "postponed", "run_call")
 
+    run_call: RunCall
     postponed: Callable[[int], None]
     enclosed: dict[Task, trio.CancelScope]
 

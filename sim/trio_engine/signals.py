@@ -1,7 +1,8 @@
-"""Run a signal handler in a trio host.
+"""Signals in a trio host, which act as they do in `trio.run`.
 
-The handler runs in the event loop.  An exception that it raises, such as `SystemExit`, is thrown into the main task at its current wait,
-which is how trio delivers `KeyboardInterrupt`.
+A handler runs in the event loop.  trio knows only SIGINT with its default handler: in protected code, which includes the loop itself, the
+`KeyboardInterrupt` waits for the main task's next checkpoint.  An exception from any other handler **abandons** the run.  It leaves
+`trio.run` at once, and no task is resumed.  Python then closes their coroutines, so a `finally` block runs up to its first await.
 """
 
 from __future__ import annotations
@@ -10,51 +11,53 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import NoReturn
 
-import outcome
 import trio
-from trio.lowlevel import Task
+from trio._core._run import GLOBAL_RUN_CONTEXT, Task
 
-from ..engines.engine import Engine
+from ..engines.host_errors import HostInterrupt
+from ..engines.patches import Patch, for_hosts
 from .runner import HostRunner
 
-__all__ = ["interrupt_main_task"]
+__all__ = [
+    "PATCHES",
+    "call_in_loop",
+    "defer_interrupt",
+]
 
 
-def interrupt_main_task(engine: Engine, runner: HostRunner, handler: Callable[[], None]) -> None:
-    """Call `handler` in the host's next slice."""
+def call_in_loop(runner: HostRunner, handler: Callable[[], None], abandon: Callable[[BaseException], None]) -> None:
+    """Call `handler` in the host's next slice, and `abandon` with the exception that it raises."""
 
     def call_handler() -> None:
         try:
             handler()
         except BaseException as error:  # noqa: BLE001  # it belongs to the program
-            if runner.main_task is not None and not engine.poisoned:
-                _Interruption(runner.main_task, error).deliver()
+            abandon(error)
 
     with suppress(trio.RunFinishedError):
         runner.entry_queue.run_sync_soon(call_handler)
 
 
-class _Interruption(trio.abc.Instrument):
-    """An exception on its way into a task."""
+def defer_interrupt() -> bool:
+    """Hold a SIGINT back for the main task, if trio would do so at the caller's place.  Return False if the caller must raise it."""
+    runner = getattr(GLOBAL_RUN_CONTEXT, "runner", None)
+    if not isinstance(runner, HostRunner):
+        return False
+    if not runner.run_call.interrupts_at_checkpoints and not trio.lowlevel.currently_ki_protected():
+        return False
+    runner.deliver_ki()
+    return True
 
-    def __init__(self, task: Task, error: BaseException) -> None:
-        self._task = task
-        self._error = error
-        self._raised = False
 
-    def deliver(self) -> None:
-        """Abort the task's wait with the exception.  If that wait cannot be aborted, raise the exception when it ends."""
-        if self._task._abort_func is not None:
-            self._task._attempt_abort(self._raise)
-        if not self._raised:
-            trio.lowlevel.add_instrument(self)
+def _deliver_interrupt(_machine: object, task: Task) -> None:
+    """Abort the main task's wait like trio, with an exception that cannot pass for the user's Ctrl-C."""
 
-    def before_task_step(self, task: Task) -> None:
-        """Replace the result of the task's wait."""
-        if task is self._task:
-            trio.lowlevel.remove_instrument(self)
-            task._next_send = outcome.Error(self._error)
+    def interrupt() -> NoReturn:
+        task._runner.ki_pending = False
+        raise HostInterrupt
 
-    def _raise(self) -> NoReturn:
-        self._raised = True
-        raise self._error
+    if task._abort_func is not None:
+        task._attempt_abort(interrupt)
+
+
+PATCHES = (Patch(Task, "_attempt_delivery_of_pending_ki", _deliver_interrupt, for_hosts),)

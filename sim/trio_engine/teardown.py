@@ -18,7 +18,16 @@ from ..engines.finalizers import abandon
 from .batches import BY_AGE
 from .runner import HostRunner
 
-__all__ = ["close_tasks"]
+__all__ = ["close_abandoned_tasks", "close_tasks"]
+
+
+def close_abandoned_tasks(runner: HostRunner) -> None:
+    """Close the program's tasks outside of any run, as Python does after an exception has left `trio.run`."""
+    GLOBAL_RUN_CONTEXT.__dict__.clear()
+    for task in sorted(runner.tasks, key=BY_AGE, reverse=True):
+        _disown(task)
+        if task is not runner.init_task:
+            close_coroutine(task.coro)
 
 
 def close_tasks(runner: HostRunner) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+import threading
 from _thread import get_ident
 from collections.abc import Callable
 from types import FrameType
@@ -16,9 +17,10 @@ from trio._core._run import GLOBAL_RUN_CONTEXT
 
 from ..engines import driving as running
 from ..engines import host_threads as threads
+from ..engines.patches import Patch, for_hosts_with_real
 from .timers import get_deadlines
 
-__all__ = ["from_thread_run", "from_thread_run_sync", "host_threads"]
+__all__ = ["PATCHES", "host_threads"]
 
 
 class HostThreads:
@@ -42,6 +44,8 @@ class HostThreads:
             return
         if machine is None or _only_files(sys._getframe(1)):
             deliver(outcome.capture(call))
+        elif not hasattr(GLOBAL_RUN_CONTEXT, "runner"):  # `start_thread_soon` needs no event loop
+            threading.Thread(target=lambda: deliver(outcome.capture(call)), name=name, daemon=True).start()
         else:
             threads.start(machine, get_deadlines(GLOBAL_RUN_CONTEXT.runner).slow_job(call), deliver, name)
 
@@ -80,20 +84,12 @@ class _Answer:
         return self._answer
 
 
-def ask_from_thread(kind: type[_threads.Run[Any] | _threads.RunSync[Any]], function: Any, args: Any, token: Any) -> Any:
-    """Run `function` in the event loop on behalf of a host thread, as `trio.from_thread` does."""
-    message = kind(function, args)
+def _send_message(_machine: object, real: Callable[..., Any], trio_token: Any, message_to_trio: Any) -> Any:
+    """Send a call of `trio.from_thread` to the event loop.  A host thread waits for the reply in virtual time."""
     thread = threads.current()
     if thread is not None:
-        object.__setattr__(message, "queue", _Answer(thread))
-    return _threads._send_message_to_trio(token, message)
+        object.__setattr__(message_to_trio, "queue", _Answer(thread))
+    return real(trio_token, message_to_trio)
 
 
-def from_thread_run(_machine: object, afn: Any, *args: Any, trio_token: Any = None) -> Any:
-    """Replace `trio.from_thread.run` for hosts."""
-    return ask_from_thread(_threads.Run, afn, args, trio_token)
-
-
-def from_thread_run_sync(_machine: object, fn: Any, *args: Any, trio_token: Any = None) -> Any:
-    """Replace `trio.from_thread.run_sync` for hosts."""
-    return ask_from_thread(_threads.RunSync, fn, args, trio_token)
+PATCHES = (Patch(_threads, "_send_message_to_trio", _send_message, for_hosts_with_real),)

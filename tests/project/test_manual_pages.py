@@ -113,6 +113,17 @@ def test_the_shop_charges_twice_unless_it_keeps_its_key(paste, shell):
 
 
 @pytest.mark.slow
+def test_the_gateway_that_resolves_once_hangs_and_passes_with_the_fix(paste, shell):
+    page = "docs/how-to/test-name-resolution.md"
+    paste(page)
+    (transcript,) = blocks(page, "console")
+    check_search(shell, transcript, "NoHang", options="--jobs 1")
+    paste(page, *blocks(page, "py")[:2])
+    fixed = shell(transcript.removeprefix("$ ").strip() + " --jobs 1")
+    assert fixed.returncode == 0, fixed.stdout
+
+
+@pytest.mark.slow
 def test_the_small_quorum_fails_with_a_fork_and_passes_with_the_fix(paste, shell):
     page = "docs/how-to/test-a-cloned-node.md"
     paste(page)

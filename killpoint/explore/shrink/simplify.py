@@ -10,6 +10,7 @@ import msgspec
 from ...properties.history import Value
 from ...sim.fault import ANY, Fault, vary_fault
 from ...sim.faults import (
+    AddressChange,
     Cancellation,
     ConnectionDrop,
     ConnectionReset,
@@ -18,6 +19,7 @@ from ...sim.faults import (
     Duplicate,
     Flap,
     Kill,
+    LookupFailure,
     Loss,
     PartialBroadcast,
     Partition,
@@ -250,6 +252,10 @@ def _propose_faults(fault: Fault) -> Iterator[Fault]:
         yield vary_fault(fault, seconds=0.0)
     if isinstance(fault, Loss | Duplicate | Reorder | PartialBroadcast) and fault.rate != 1.0:
         yield vary_fault(fault, rate=1.0)  # removes the randomness
+    if isinstance(fault, AddressChange) and fault.stale:
+        yield vary_fault(fault, stale=0.0)
+    if isinstance(fault, LookupFailure) and (fault.timeout or fault.error != "EAI_AGAIN"):
+        yield vary_fault(fault, timeout=0.0, error="EAI_AGAIN")
     if isinstance(fault, Cancellation) and fault.after:
         yield vary_fault(fault, after=0.0)
     if isinstance(fault, Cancellation) and fault.awaits > 1:

@@ -1,16 +1,20 @@
 """Report calls of the C library through `ctypes` as escapes, if they reach real files, sockets or processes.
 
 CPython raises no audit event for such a call.  So the function objects with the names below get a class whose `__call__` checks for a host.
+A function that was made from a `CFUNCTYPE` prototype has no name, so the prototype gets a `__call__` that checks its address.
 Looking a function up is no escape, because libraries probe for functions that they never call.
 """
 
 from __future__ import annotations
 
 import ctypes
+import sys
 from collections.abc import Iterable
+from functools import cache, wraps
 from typing import Any
 
-from ...engines.patches import Patch
+from ...base.frames import is_simulator
+from ...engines.patches import Patch, Toggle
 from .. import escapes
 
 __all__ = ["PATCHES", "guard_all"]
@@ -28,6 +32,8 @@ _NAMES = """
 _GUARDED = frozenset(f"{name}{suffix}" for name in _NAMES.split() for suffix in ("", "64"))
 _FUNCTION: Any = ctypes._CFuncPtr  # type: ignore[attr-defined]
 _look_up = ctypes.CDLL.__getitem__
+_create_prototype = ctypes.CFUNCTYPE
+_PROTOTYPES: dict[object, type] = vars(ctypes)["_c_functype_cache"]
 
 
 def _call(function: Any, *args: Any, **kwargs: Any) -> Any:
@@ -52,5 +58,41 @@ def guard_all(values: Iterable[object]) -> None:
                     _guard(function)
 
 
-PATCHES = (Patch(ctypes.CDLL, "__getitem__", lambda library, name: _guard(_look_up(library, name))),)
-"""Guards the functions that are looked up while a world is driven."""
+def _read_address(function: Any) -> int | None:
+    return ctypes.c_void_p.from_address(ctypes.addressof(function)).value
+
+
+@cache
+def _list_addresses() -> dict[int | None, str]:
+    """Return the name of each guarded function by its address.  Of two names, such as `open` and `open64`, the first is taken."""
+    library = ctypes.CDLL(None)
+    return {_read_address(getattr(library, name)): name for name in sorted(_GUARDED, reverse=True) if hasattr(library, name)}
+
+
+def _guard_prototype(kind: Any) -> Any:
+    """Guard all functions of a prototype, including those that exist already.  The guard stays, because it ignores calls outside hosts."""
+    if "__call__" in vars(kind):
+        return kind
+    names, call_real = _list_addresses(), _FUNCTION.__call__
+
+    def call(function: Any, *args: Any, **kwargs: Any) -> Any:
+        name = names.get(_read_address(function))
+        if name is not None and not is_simulator(sys._getframe(1).f_code.co_filename):  # the hooks of C code forward calls in this way
+            escapes.report(f"ctypes: {name}", args)
+        return call_real(function, *args, **kwargs)
+
+    kind.__call__ = call
+    return kind
+
+
+def _guard_prototypes() -> None:
+    for kind in list(_PROTOTYPES.values()):
+        _guard_prototype(kind)
+
+
+PATCHES = (
+    Patch(ctypes.CDLL, "__getitem__", lambda library, name: _guard(_look_up(library, name))),
+    Patch(ctypes, "CFUNCTYPE", wraps(_create_prototype)(lambda *types, **flags: _guard_prototype(_create_prototype(*types, **flags)))),
+    Toggle(_guard_prototypes, lambda: None),
+)
+"""Guards the functions that are looked up while a world is driven, and all prototypes."""

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from ...engines.patches import Real, for_hosts_with_real, patch_each
 from ...fs.paths import fail
+from ...kernel.errors import check_buffers
 from .. import escapes
 from .files import as_bytes, is_real, note_real_read
 from .host_files import FIRST_DESCRIPTOR, files_of
@@ -159,7 +160,7 @@ def _write(machine: Machine, real: Real, fd: Any, data: Any) -> int:
 
 def _preadv(file: OpenFile, buffers: Iterable[Any], offset: int, _flags: int = 0) -> int:
     done = 0
-    for buffer in buffers:
+    for buffer in check_buffers(buffers):
         view = memoryview(buffer).cast("B")
         data = file.read(len(view)) if offset == -1 else file.read_at(len(view), offset + done)
         view[: len(data)] = data
@@ -168,7 +169,7 @@ def _preadv(file: OpenFile, buffers: Iterable[Any], offset: int, _flags: int = 0
 
 
 def _pwritev(file: OpenFile, buffers: Iterable[Any], offset: int, flags: int = 0) -> int:
-    data = b"".join(map(as_bytes, buffers))
+    data = b"".join(map(as_bytes, check_buffers(buffers)))
     asked = 0
     for flag, meaning in _WRITE_FLAGS.items():
         asked |= meaning if flags & flag else 0

@@ -53,7 +53,7 @@ def status(files: HostFiles, node: Node) -> os.stat_result:
         kind, size = stat.S_IFLNK, len(os.fsencode(node.target))
     else:
         kind, size = stat.S_IFREG if node.generated else stat.S_IFCHR, 0
-    fields = kind | node.mode, node.number + 3, 1, links, node.owner, node.group, size
+    fields = kind | node.mode, node.number + 3, node.device, links, node.owner, node.group, size
     return _status(fields, blocks, (node.accessed, node.modified, node.changed), node.set_times, node.flags, node.born)
 
 

@@ -112,6 +112,8 @@ def remove(machine: Machine, real: Real, path: Any, *, dir_fd: int | None = None
 
 def _check_rename(source: Location, target: Location) -> None:
     moved, replaced = source.node, target.node
+    if source.parent.device != target.parent.device:
+        fail(errno.EXDEV)
     if not source.is_entry or not target.is_entry:
         fail(errno.EBUSY)
     if moved is None or not target.parent.accepts_entries:
@@ -164,6 +166,8 @@ def _link(
     with _about(src, dst):
         node, source = files.find(src, src_dir_fd, follow=follow)
         target = _new_entry(files, dst, dst_dir_fd)
+        if node.links and node.device != target.parent.device:
+            fail(errno.EXDEV)
         if isinstance(node, Directory | Device) or node.generated:
             fail(errno.EPERM if isinstance(node, Directory) else errno.EXDEV)
     files.before_change("link", f"{source.path} -> {target.path}")

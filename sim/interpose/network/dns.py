@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import encodings.idna  # noqa: F401  # a host must not be the first to import it
 import socket
 from typing import TYPE_CHECKING, Any
 
 from ...engines.patches import Patch, for_hosts
-from ...kernel.address import addresses_of, canonical, machine_at, parse_numeric, resolve
+from ...kernel.address import ANYWHERE, LOOPBACK, canonical, parse_numeric
+from ...kernel.names import make_lookup_error, parse_endpoint
 
 if TYPE_CHECKING:
     from ...machine import Machine
@@ -33,17 +35,18 @@ def getaddrinfo(
     """Simulate `socket.getaddrinfo`.  IPv4 comes before IPv6, and streams before datagrams.
 
     Raises:
-        socket.gaierror: No host has that name.
+        socket.gaierror: No host has that name, or the lookup has failed.
+        UnicodeError: The name has an empty or overlong label.
     """
-    name = host.decode("idna") if isinstance(host, bytes) else host
-    if name is None and port is None:
-        raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
-    if name is not None and not isinstance(name, str):
+    if host is None and port is None:
+        raise make_lookup_error()
+    if host is not None and not isinstance(host, str | bytes):
         raise TypeError("getaddrinfo() argument 1 must be string or None")
-    found = _addresses(machine, name, flags)
+    name = None if host is None else _read_name(host)
     number = _port(port, flags)
     if family not in (0, socket.AF_INET, socket.AF_INET6):
         raise socket.gaierror(socket.EAI_FAMILY, "ai_family not supported")
+    found = _addresses(machine, name, flags)
     if family == socket.AF_INET6 and flags & socket.AI_V4MAPPED and name:
         found = _map_to_v6(found, flags)
     infos: list[Info] = []
@@ -59,8 +62,19 @@ def getaddrinfo(
             if type in (0, kind) and proto in (0, protocol)
         ]
     if not infos:
-        raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
+        raise make_lookup_error()
     return infos
+
+
+def _read_name(host: str | bytes) -> str:
+    """Return a name as text.  Like CPython, demand that a string has an IDNA encoding."""
+    if isinstance(host, str):
+        host.encode("idna")
+        return host
+    try:
+        return host.decode("idna")
+    except UnicodeError:
+        raise make_lookup_error() from None
 
 
 def _map_to_v6(addresses: tuple[str, ...], flags: int) -> tuple[str, ...]:
@@ -72,11 +86,11 @@ def _map_to_v6(addresses: tuple[str, ...], flags: int) -> tuple[str, ...]:
 
 
 def _addresses(machine: Machine, name: str | None, flags: int) -> tuple[str, ...]:
-    if not name:
-        return ("0.0.0.0", "::") if flags & socket.AI_PASSIVE else ("127.0.0.1", "::1")  # noqa: S104  # the result of a passive lookup
-    address = parse_numeric(name)
+    if name is None:
+        return ANYWHERE if flags & socket.AI_PASSIVE else LOOPBACK
+    address = machine.world.resolver.parse_literal(name)
     if address is None:
-        return () if flags and flags & socket.AI_NUMERICHOST else resolve(machine.world, name)
+        return () if flags and flags & socket.AI_NUMERICHOST else machine.world.resolver.look_up(machine, name)
     return (f"::ffff:{address}" if ":" in name and ":" not in address else address,)
 
 
@@ -89,7 +103,7 @@ def _port(port: str | bytes | int | None, flags: int) -> int:
     if text.isdigit():
         return int(text)
     if flags & socket.AI_NUMERICSERV:
-        raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
+        raise make_lookup_error()
     try:
         return socket.getservbyname(text)
     except OSError:
@@ -98,14 +112,19 @@ def _port(port: str | bytes | int | None, flags: int) -> int:
 
 def getnameinfo(machine: Machine, address: tuple[Any, ...], flags: int) -> tuple[str, str]:
     """Simulate `socket.getnameinfo`."""
-    where, port = address[0], address[1]
-    found = machine_at(machine.world, machine, canonical(where))
-    service = _name_service(port, flags)
-    if found is not None and not flags & socket.NI_NUMERICHOST:
-        return found.name, service
-    if flags & socket.NI_NAMEREQD:
-        raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
-    return where, service
+    where, port = parse_numeric(address[0]), address[1]
+    if where is None:
+        raise make_lookup_error()
+    name = None
+    if not flags & socket.NI_NUMERICHOST:
+        try:
+            name = machine.world.resolver.look_up_address(machine, where)
+        except socket.gaierror as error:
+            if error.errno == socket.EAI_AGAIN:
+                raise
+    if name is None and flags & socket.NI_NAMEREQD:
+        raise make_lookup_error()
+    return name or address[0], _name_service(port, flags)
 
 
 def _name_service(port: int, flags: int) -> str:
@@ -120,8 +139,14 @@ def gethostname(machine: Machine) -> str:
 
 
 def getfqdn(machine: Machine, name: str = "") -> str:
-    """Return `name`, or the host's own name.  The world has no domains."""
-    return name or machine.identity.name
+    """Return the name of the host with this name or address, or else `name`.  The world has no domains."""
+    name = name.strip()
+    if not name or name in ANYWHERE:
+        return machine.identity.name
+    try:
+        return gethostbyaddr(machine, name)[0]
+    except OSError:
+        return name
 
 
 def gethostbyname(machine: Machine, name: str) -> str:
@@ -130,8 +155,9 @@ def gethostbyname(machine: Machine, name: str) -> str:
     Raises:
         socket.gaierror: No host has that name.
     """
-    info = getaddrinfo(machine, name, None, socket.AF_INET)
-    return str(info[0][4][0])
+    if not isinstance(name, str | bytes):
+        raise TypeError(f"gethostbyname() argument 1 must be str, bytes or bytearray, not {type(name).__name__}")
+    return parse_endpoint(machine, socket.AF_INET, (_read_name(name), 0))[0]
 
 
 def gethostbyname_ex(machine: Machine, name: str) -> tuple[str, list[str], list[str]]:
@@ -147,15 +173,19 @@ def gethostbyaddr(machine: Machine, address: str) -> tuple[str, list[str], list[
     """Return the name, aliases and addresses of the host with `address`.
 
     Raises:
-        socket.herror: No host has that address.
+        socket.herror: No host has that address, or the lookup has failed.
+        socket.gaierror: The argument is a name that does not resolve.
     """
+    where = _addresses(machine, _read_name(address), 0)[0]
     try:
-        found = machine_at(machine.world, machine, canonical(address))
-    except OSError:
-        found = machine.world.machines.get(address)
-    if found is None:
+        name = machine.world.resolver.look_up_address(machine, canonical(where))
+    except socket.gaierror as error:
+        if error.errno == socket.EAI_AGAIN:
+            raise socket.herror(2, "Host name lookup failure") from None
+        name = None
+    if name is None:
         raise socket.herror(1, "Unknown host")
-    return found.identity.name, [], list(addresses_of(found.identity.index))
+    return name, [], [where]
 
 
 PATCHES = tuple(

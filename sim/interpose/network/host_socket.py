@@ -10,7 +10,7 @@ import io
 import socket
 import struct
 import sys
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Callable, Iterable
 from errno import EAGAIN, EBADF, EINPROGRESS, EINVAL, EMSGSIZE, ENOTSOCK, EPROTONOSUPPORT
 from functools import partial
 from operator import attrgetter, index
@@ -21,7 +21,7 @@ from ...engines.refused_calls import make_descriptor_error, note_refusal
 from ...kernel.datagram_socket import DatagramSocket
 from ...kernel.description import AT_ONCE, PEEK, WAIT_ALL, Bytes, Deadline, Hold
 from ...kernel.descriptors import FIRST_DESCRIPTOR
-from ...kernel.errors import check_int, check_socket_timeout, raise_errno, refuse
+from ...kernel.errors import MOST_BUFFERS, check_int, check_socket_timeout, raise_errno, refuse
 from ...kernel.socket import TRUNCATE, Message, SimSocket
 from ...kernel.stack import NetworkStack
 from ...kernel.stream_socket import StreamSocket
@@ -36,8 +36,6 @@ _Result = TypeVar("_Result")
 
 _NONBLOCK, _CLOEXEC = int(getattr(socket, "SOCK_NONBLOCK", 0)), int(getattr(socket, "SOCK_CLOEXEC", 0))
 _LONGEST_OPTION = 1024
-_MOST_BUFFERS = 1024
-"""Linux's IOV_MAX."""
 
 
 def _combine_flags(*names: str) -> int:
@@ -227,7 +225,8 @@ class SocketHandle:
         else:
             return
         self.poll(lambda: core.writable, Deadline(self.timeout))
-        core.finish_connect()
+        if pending := core.take_error():  # CPython reads SO_ERROR, which leaves a failed socket for the next `connect` to reset
+            raise_errno(pending)
 
     def close(self) -> None:
         """Close the descriptor, unless this object has done so."""
@@ -455,7 +454,7 @@ class HostSocket(REAL_SOCKET):
         parts = [as_bytes(buffer) for buffer in buffers]
         if [_check_ancillary(item) for item in ancdata]:
             refuse("ancillary data", "send the values in the message itself", EINVAL)
-        if len(parts) > _MOST_BUFFERS:
+        if len(parts) > MOST_BUFFERS:
             raise_errno(EMSGSIZE)
         return self._simulated.send(b"".join(parts), flags, address)
 
@@ -514,6 +513,8 @@ class HostSocket(REAL_SOCKET):
     def recvmsg_into(self, buffers: Iterable[Any], ancbufsize: int = 0, flags: int = 0, /) -> tuple[int, list[Any], int, Any]:
         """Receive into several buffers, one after the other."""
         views = [writable_view(buffer) for buffer in buffers]
+        if len(views) > MOST_BUFFERS:
+            raise_errno(EMSGSIZE)
         if index(ancbufsize) < 0:
             raise ValueError("invalid ancillary data buffer length")
         message = self._simulated.receive(sum(map(len, views)), flags)
@@ -521,17 +522,6 @@ class HostSocket(REAL_SOCKET):
         for view in views:
             source.readinto(view)
         return message.length, [], message.flags, message.source
-
-    # -- called by trio's I/O manager -------------------------------------------------------------
-
-    def wait(self, direction: str) -> Awaitable[object]:
-        """Wait until the socket is ready to "read" or to "write"."""
-        self._simulated.check_open()
-        return self._simulated.core.wait(direction)
-
-    def interrupt(self) -> None:
-        """Fail the waiting tasks, because the socket is about to be closed."""
-        self._simulated.core.waiting.interrupt()
 
 
 def _find_socket(stack: NetworkStack, descriptor: int) -> SimSocket:

@@ -15,7 +15,7 @@ from typing import Any
 
 from ...engines.patches import Patch
 from ...kernel.description import Description
-from ...kernel.errors import raise_errno, refuse
+from ...kernel.errors import check_buffers, raise_errno, refuse
 from ..filesystem.stat_results import make_stat_result
 from .host_socket import as_bytes, writable_view
 
@@ -33,7 +33,7 @@ def _read(description: Description, _number: int, size: int) -> bytes:
 
 
 def _readv(description: Description, number: int, buffers: Iterable[Any]) -> int:
-    views = [writable_view(buffer) for buffer in buffers]
+    views = [writable_view(buffer) for buffer in check_buffers(buffers)]
     source = io.BytesIO(_read(description, number, sum(map(len, views))))
     return sum(source.readinto(view) for view in views)
 
@@ -44,7 +44,7 @@ def _write(description: Description, _number: int, data: Any) -> int:
 
 
 def _writev(description: Description, number: int, buffers: Iterable[Any]) -> int:
-    return _write(description, number, b"".join(map(as_bytes, buffers)))
+    return _write(description, number, b"".join(map(as_bytes, check_buffers(buffers))))
 
 
 def _set_blocking(description: Description, _number: int, blocking: bool) -> None:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import socket as stdlib
 from collections.abc import Awaitable, Callable, Mapping
 from functools import wraps
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeVar
 
 import trio
 from trio import _socket as trio_socket
@@ -25,6 +25,7 @@ if TYPE_CHECKING:
 checkpoint_if_cancelled = trio.lowlevel.checkpoint_if_cancelled
 cancel_shielded_checkpoint = trio.lowlevel.cancel_shielded_checkpoint
 _STREAM = stdlib.SOCK_STREAM
+_Result = TypeVar("_Result")
 
 __all__ = ["MODULES", "TrioSocket", "hooks", "make"]
 
@@ -78,6 +79,9 @@ class TrioSocket(_SocketType):
             result = operation(*args, **kwargs)
         except BlockingIOError:
             pass
+        except Exception:
+            await self._yield_to_others()
+            raise
         else:
             await cancel_shielded_checkpoint()
             return result
@@ -94,7 +98,11 @@ class TrioSocket(_SocketType):
         if flags or type(buflen) is not int or buflen <= 0 or handle.core.type != _STREAM:
             return await self._nonblocking_helper(trio.lowlevel.wait_readable, HostSocket.recv, buflen, flags)  # type: ignore[no-any-return]
         await checkpoint_if_cancelled()
-        data = handle.enter().receive_now(buflen)
+        try:
+            data = handle.enter().receive_now(buflen)
+        except Exception:
+            await self._yield_to_others()
+            raise
         if data == b"" and handle.core.note_futile(EMPTY_READ):
             await cancel_shielded_checkpoint()  # deadlines expire only in the event loop
         if data is not None:
@@ -110,7 +118,11 @@ class TrioSocket(_SocketType):
         if flags:
             return await self._nonblocking_helper(trio.lowlevel.wait_writable, HostSocket.send, data, flags)  # type: ignore[no-any-return]
         await checkpoint_if_cancelled()
-        sent = self._send_now(data)
+        try:
+            sent = self._send_now(data)
+        except Exception:
+            await self._yield_to_others()
+            raise
         if sent is not None:
             await self._yield_to_others()
             return sent
@@ -126,10 +138,10 @@ class TrioSocket(_SocketType):
             return None
 
     async def _yield_to_others(self) -> None:
-        """Yield to other runnable tasks, if there are any, without checking for cancellation."""
+        """Yield to the event loop, unless it has nothing to do.  Do not check for cancellation."""
         core = self._handle.core
         host = core.machine.handle
-        if host is None or core.fenced or not host.engine.is_alone():
+        if host is None or core.fenced or not host.engine.skip_turn():
             await cancel_shielded_checkpoint()
 
     async def accept(self) -> tuple[TrioSocket, Any]:
@@ -144,7 +156,7 @@ class TrioSocket(_SocketType):
     def close(self) -> None:
         """Close the socket and wake the tasks that wait for it."""
         if self._sock.fileno() != -1:
-            self._sock.interrupt()
+            self._handle.core.waiting.interrupt()
             self._sock.close()
 
 
@@ -165,12 +177,18 @@ class _Resolver(trio.abc.HostnameResolver):
         self._machine = machine
 
     async def getaddrinfo(self, host: Any, port: Any, family: int = 0, type: int = 0, proto: int = 0, flags: int = 0) -> Any:  # noqa: A002
-        await trio.lowlevel.checkpoint()
-        return names.getaddrinfo(self._machine, host, port, family, type, proto, flags)
+        return await self._look_up(names.getaddrinfo, host, port, family, type, proto, flags)
 
     async def getnameinfo(self, sockaddr: Any, flags: int) -> tuple[str, str]:
+        return await self._look_up(names.getnameinfo, sockaddr, flags)
+
+    async def _look_up(self, function: Callable[..., _Result], *arguments: object) -> _Result:
+        """Call a function of `dns.py`.  trio always takes a thread for that, but only a lookup that blocks needs one."""
+        machine = self._machine
         await trio.lowlevel.checkpoint()
-        return names.getnameinfo(self._machine, sockaddr, flags)
+        if machine.world.resolver.would_wait(machine):
+            return await trio.to_thread.run_sync(function, machine, *arguments, abandon_on_cancel=True)
+        return function(machine, *arguments)
 
 
 def make(machine: Machine, family: int, type: int, proto: int) -> HostSocket:  # noqa: A002

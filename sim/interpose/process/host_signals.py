@@ -17,9 +17,11 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import TYPE_CHECKING, Any, NoReturn
 
+from ...engines.host_errors import HostInterrupt
 from ...engines.patches import Patch, for_hosts, patch_each
 from ...threaded import blocking as threads
 from ...threaded.context import here, stop_if_halted
+from ...trio_engine.signals import defer_interrupt
 from ..native import in_place
 from .credentials import is_own_process
 
@@ -27,7 +29,7 @@ if TYPE_CHECKING:
     from ...machine import Machine
     from ...threaded.thread import SimThread
 
-__all__ = ["PATCHES", "WAITS", "HostInterrupt", "Signals", "die", "send_signal"]
+__all__ = ["PATCHES", "WAITS", "Signals", "die", "send_signal"]
 
 _INTERVALS = {signal.ITIMER_REAL: signal.SIGALRM, signal.ITIMER_VIRTUAL: signal.SIGVTALRM, signal.ITIMER_PROF: signal.SIGPROF}
 _IGNORED = (signal.SIGCHLD, signal.SIGURG, signal.SIGWINCH, signal.SIGCONT)
@@ -37,12 +39,10 @@ _RETRY_SECONDS = 0.01
 """The time between two attempts to interrupt a main thread that did not run the handler, for example because the host is paused."""
 
 
-class HostInterrupt(KeyboardInterrupt):
-    """A SIGINT that a host sent to itself, as opposed to the user's Ctrl-C."""
-
-
-def _interrupt(_number: int, _frame: object) -> NoReturn:
-    """Replace `signal.default_int_handler` for hosts."""
+def _interrupt(number: int, _frame: object) -> None:
+    """Replace `signal.default_int_handler` for hosts, and the handler that `trio.run` puts in its place for SIGINT."""
+    if number == signal.SIGINT and here.thread is None and defer_interrupt():
+        return
     raise HostInterrupt
 
 

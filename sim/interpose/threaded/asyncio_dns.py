@@ -1,7 +1,8 @@
 """Resolve names in the thread of an asyncio loop.
 
 asyncio would start an executor, and a search would then look for data races in a program that has no threads of its own.  A lookup still
-behaves like a job: it takes two iterations of the loop, can be cancelled, and has a job's timing noise.
+behaves like a job: it takes two iterations of the loop, can be cancelled, and has a job's timing noise.  Only a lookup that blocks,
+because of a fault, goes to the executor.
 """
 
 from __future__ import annotations
@@ -18,6 +19,7 @@ from ...engines.delays import DelaySource
 from ...engines.patches import Patch
 from ...threaded.context import here
 from ...threaded.thread import SimThread
+from ..current import machine_of
 from ..network import dns
 from .asyncio_delays import list_loop_deadlines, list_main_sleep
 
@@ -64,6 +66,9 @@ async def _look_up(thread: SimThread, loop: Any, resolve: Callable[..., Any], *a
         overrun = delays.choose_overrun(loop.time(), lambda: list_loop_deadlines(loop) + list_main_sleep(thread))
         await _wait_out(loop, delays, overrun)
         await _wait_out(loop, delays, delays.choose_duration(where))
+    machine = machine_of(thread.engine)
+    if machine.world.resolver.would_wait(machine):
+        return await loop.run_in_executor(None, resolve, *arguments)
     return resolve(*arguments)
 
 

@@ -25,6 +25,7 @@ from ...threaded.context import here
 from .. import current as running
 from ..process.lifetimes import note_task_end
 from ..process.logged_errors import mark_seen
+from .asyncio_sets import OrderedWeakSet
 
 if TYPE_CHECKING:
     from ...machine import Machine
@@ -138,6 +139,7 @@ def _create_loop(loop: Any) -> None:
         owner = loop._killpoint_owner = _Owner(unretrieved.run, engine.machine.name, engine.machine.incarnation)
         unretrieved.tasks[owner] = engine.asyncio_tasks
         unretrieved.loops.add(loop)
+        loop._asyncgens = OrderedWeakSet()
 
 
 def _handle_late_error(context: dict[str, Any]) -> None:

@@ -10,11 +10,11 @@ import contextvars
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, NoReturn
 
-import outcome
 import trio
 
 from ...engines.refused_calls import note_refusal
 from ...threaded.thread import SimThread
+from ...trio_engine.runner import RunCall
 from ..process.unsupported import describe_caller
 
 __all__ = ["run_trio"]
@@ -30,7 +30,7 @@ def run_trio(
     *args: object,
     clock: trio.abc.Clock | None = None,
     instruments: Sequence[trio.abc.Instrument] = (),
-    restrict_keyboard_interrupt_to_checkpoints: bool = False,  # a host gets no Ctrl-C from outside
+    restrict_keyboard_interrupt_to_checkpoints: bool = False,
     strict_exception_groups: bool = True,
 ) -> Any:
     """Simulate `trio.run`.
@@ -50,17 +50,10 @@ def run_trio(
     if clock is not None or not strict_exception_groups:
         _refuse("with `clock` or `strict_exception_groups=False`", "leave out that argument")
     context = contextvars.copy_context()
-    results: list[outcome.Outcome[Any]] = []
-
-    async def main() -> None:
-        for variable, value in context.items():
-            variable.set(value)
-        for instrument in instruments:
-            trio.lowlevel.add_instrument(instrument)
-        results.append(await outcome.acapture(async_fn, *args))
-
-    engine.trio_main, engine.in_trio_run = main, True
+    call = RunCall(async_fn, args, context, instruments, restrict_keyboard_interrupt_to_checkpoints, has_caller=True)
+    engine.trio_main, engine.in_trio_run = call, True
     engine.finished = engine.halted = True
     engine.may_be_trio = False
     thread.yield_to_others()
-    return results.pop().unwrap()
+    assert call.result is not None
+    return call.result.unwrap()

@@ -58,11 +58,19 @@ def note_error(origin: str, error: BaseException, key: str = "") -> None:
         "name": type(error).__name__,
         "message": format_message(error),
         "members": [_describe_type(member) for member in members],
+        "attempts": [_describe_type(attempt) for attempt in _list_attempts(error)],
         "frames": _list_frames(error, has_source=may_fail),
         "cause_frames": _list_cause_frames(error),
         "has_assertion": _has_assertion(error),
     }
     note("error", json.dumps(fields, ensure_ascii=False))
+
+
+def _list_attempts(error: BaseException) -> list[BaseException]:
+    """Return the failed connection attempts that trio or anyio has merged into one `OSError`."""
+    if type(error) is OSError and error.errno is None and isinstance(error.__cause__, ExceptionGroup):
+        return list_members(error.__cause__)
+    return []
 
 
 def list_members(error: BaseException) -> list[BaseException]:

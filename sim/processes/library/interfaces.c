@@ -31,7 +31,7 @@ struct address find_address(const struct interface *interface, int family) {
     if (family == AF_INET6) address = (struct address){.size = sizeof(struct in6_addr), .prefix = is_loopback ? 128 : 64};
     char text[INET6_ADDRSTRLEN];
     if (is_loopback) inet_pton(family, family == AF_INET6 ? "::1" : "127.0.0.1", address.bytes);
-    else if (resolve(shared->name, family, text)) inet_pton(family, text, address.bytes);
+    else if (resolve(shared->name, family, text) == 0) inet_pton(family, text, address.bytes);
     return address;
 }
 

@@ -38,6 +38,20 @@ static enum mount find_mount(int folder, const char *path, int flags) {
     return mount;
 }
 
+static enum mount find_parent_mount(int folder, const char *path) {
+    int parent = open_parent(folder, path);
+    if (parent < 0) return ON_MACHINE;
+    enum mount mount = find_mount_of(parent);
+    sys(SYS_close, parent);
+    return mount;
+}
+
+/* Return whether one entry is in /dev/shm and the other on the disk.  All of a host's folders are really on one file system. */
+int crosses_mounts(int from, const char *source, int to, const char *target) {
+    enum mount first = find_parent_mount(from, source), second = find_parent_mount(to, target);
+    return first != second && first != ON_MACHINE && second != ON_MACHINE;
+}
+
 /* Return the device that the program sees for a file with a real status. */
 dev_t find_device(int folder, const char *path, const struct stat *status, int flags) {
     static struct stat memory;

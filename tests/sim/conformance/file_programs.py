@@ -1,5 +1,6 @@
 """Programs that use files, directories, locks and memory maps."""
 
+import contextlib
 import dbm.dumb
 import errno
 import fcntl
@@ -13,6 +14,7 @@ import mmap
 import os
 import re
 import shutil
+import sqlite3
 import stat
 import struct
 import tarfile
@@ -521,6 +523,42 @@ async def lock_wait_in_event_loop():
             while not started:  # a blocked loop would never start the thread
                 await trio.sleep(0.02)
             return attempt(fcntl.flock, second, fcntl.LOCK_EX)
+
+
+@same
+def too_many_buffers():
+    with open(make("f"), "r+b", buffering=0) as file:
+        number, batches = file.fileno(), [[bytearray(1) for _ in range(count)] for count in (1024, 1025)]
+        positioned = [attempt(call, number, batch, 0) for call in (os.pwritev, os.preadv) for batch in batches]
+        return positioned, [attempt(call, number, batch) for call in (os.readv, os.writev) for batch in batches]
+
+
+@same
+def memory_is_another_mount():
+    with tempfile.TemporaryDirectory(dir="/dev/shm") as folder:
+        inside = make(f"{folder}/f")
+        crossing = [attempt(call, *pair) for call in (os.replace, os.link) for pair in ((inside, "g"), (make("f"), f"{folder}/g"))]
+        devices = os.stat(inside).st_dev == os.stat("/dev/shm").st_dev != os.stat("f").st_dev
+        os.rename(inside, f"{folder}/h")
+        return crossing, devices, Path(shutil.move(f"{folder}/h", "h")).read_bytes(), os.listdir(folder)
+
+
+@same
+def sqlite_index_file():
+    os.mkdir("data")
+    with contextlib.closing(sqlite3.connect("data/a.db")) as database:
+        database.executescript("pragma journal_mode = wal; create table t (x)")
+        seen = [sorted(os.listdir("data")), database.execute("pragma mmap_size").fetchall()]
+        shutil.copytree("data", "copy")
+    seen += [os.listdir("data"), sorted(os.listdir("copy"))]
+    with contextlib.closing(sqlite3.connect("data/a.db")) as database:
+        database.execute("insert into t values (1)")
+        os.rename("data/a.db-shm", "index")
+        seen += [sorted(os.listdir("data")), os.remove("index")]
+    with contextlib.closing(sqlite3.connect("data/a.db")) as database:
+        database.execute("insert into t values (1)")
+        shutil.rmtree("data")
+    return seen
 
 
 @differs(in_host=b"0")

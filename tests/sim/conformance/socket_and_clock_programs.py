@@ -36,6 +36,43 @@ async def receiving_waits_for_all_bytes():
 
 
 @same
+async def too_many_buffers_for_a_socket():
+    batch = [bytearray(1) for _ in range(1025)]
+    async with connection() as (client, server):
+        client.send(b"x")
+        return attempt(os.writev, client.fileno(), batch), attempt(os.readv, server.fileno(), batch), attempt(server.recvmsg_into, batch)
+
+
+@same
+async def retry_after_a_refusal_with_a_timeout():
+    with socket.socket() as server, socket.socket() as client:
+        server.bind(("127.0.0.1", 0))
+        client.settimeout(1)
+        results = [await in_thread(attempt, client.connect, server.getsockname())]
+        server.listen()
+        return results + [await in_thread(attempt, client.connect, server.getsockname()) for _ in range(2)]
+
+
+@same
+async def wildcard_as_a_destination():
+    with socket.create_server(("127.0.0.1", 0)) as server, socket.socket() as client:
+        await in_thread(client.connect, ("0.0.0.0", server.getsockname()[1]))
+        ends = client.getpeername()[0], client.getsockname()[0]
+    with socket.socket(type=socket.SOCK_DGRAM) as receiver, socket.socket(type=socket.SOCK_DGRAM) as sender:
+        receiver.bind(("127.0.0.1", 0))
+        sender.sendto(b"x", ("0.0.0.0", receiver.getsockname()[1]))
+        return ends, (await in_thread(receiver.recvfrom, 1))[1][0]
+
+
+@same
+def addresses_that_need_no_resolver():
+    def parse(text):  # the flag keeps a real lookup from leaving the machine
+        return socket.getaddrinfo(text, 80, socket.AF_INET, socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST)[0][4]
+
+    return [attempt(parse, text) for text in ("0", "127.1", "0x7f.1", "010.0.0.1", "1.2.3.4 x", "1.2.3.4.5", "", "a..b", "a" * 64)]
+
+
+@same
 async def files_over_a_socket_keep_it_open():
     async with connection() as (client, server):
         with client.makefile("w") as writer, server.makefile("rwb") as reader:

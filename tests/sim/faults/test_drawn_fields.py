@@ -18,7 +18,7 @@ KINDS = [kind for kind in EXPORTED if kind.__module__ not in SCRIPTED]
 FIXED = {
     # These kinds ignore their duration.  `place` already ranges over all files.
     "add-host": {"duration"},
-    "remove-host": {"duration"},
+    "remove-host": {"duration", "silent"},  # only older files have `silent=False`
     "clock-jump": {"duration"},
     "out-of-memory": {"duration"},
     "bit-rot": {"duration", "file"},
@@ -29,6 +29,7 @@ FIXED = {
     "partition": {"companions", "lost_clients"},
     # The scenario promises these values to its programs, through the arguments of the mix.
     "cancellation": {"duration", "handler"},
+    "lookup-failure": {"timeout"},
     "graceful-stop": {"grace"},
     "rolling-restart": {"grace"},
 }

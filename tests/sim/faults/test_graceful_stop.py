@@ -241,13 +241,13 @@ def test_an_exit_from_a_handler_runs_the_exit_hooks(sleep, event_loop, status):
     assert story(play(program, Inject(1.0, STOP), event_loop=event_loop)) == [("sigterm", 1.0), ("exit", 1.0), ("restart", 1.5)]
 
 
-def test_an_exit_from_a_handler_reaches_a_trio_task_after_a_wait_that_cannot_be_aborted():
+def test_an_exit_from_a_handler_ends_a_trio_program_even_in_a_wait_that_cannot_be_aborted():
     async def program(_host):
         signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
         while True:
             await trio.to_thread.run_sync(time.sleep, 0.3)
 
-    assert story(play(program, Inject(1.0, STOP))) == [("sigterm", 1.0), ("exit", 1.2), ("restart", 1.7)]
+    assert story(play(program, Inject(1.0, STOP))) == [("sigterm", 1.0), ("exit", 1.0), ("restart", 1.5)]
 
 
 def test_a_program_that_ignores_sigterm_is_killed_after_the_grace_period_even_in_the_recovery_phase():

@@ -21,6 +21,7 @@ from killpoint.sim.session import run
 
 LIBC = ctypes.CDLL(None)
 MAKES_DIRECTORY = LIBC.mkdir
+PROTOTYPES = {"mkfifo": ctypes.CFUNCTYPE(ctypes.c_int, ctypes.c_char_p, ctypes.c_uint)(("mkfifo", LIBC))}
 
 
 def creates(*arguments):
@@ -46,6 +47,10 @@ ESCAPES = {
     "os.truncate": lambda folder: posix.ftruncate(-1, 0),
     "ctypes: symlink": lambda folder: ctypes.CDLL(None).symlink(b"nothing", bytes(folder / "x")),
     "ctypes: mkdir": lambda folder: MAKES_DIRECTORY(bytes(folder / "x"), 0o755),
+    "ctypes: mkfifo": lambda folder: PROTOTYPES["mkfifo"](bytes(folder / "x"), 0o600),
+    "ctypes: creat": lambda folder: ctypes.cast(LIBC.creat, ctypes.CFUNCTYPE(ctypes.c_long, ctypes.c_char_p, ctypes.c_short))(
+        bytes(folder / "x"), 0
+    ),
     "os.putenv": lambda folder: os.putenv("KILLPOINT_TEST", "x"),
     "fcntl.flock": lambda folder: fcntl.flock(0, fcntl.LOCK_UN),
 }
@@ -83,6 +88,7 @@ def test_the_warn_policy_allows_an_escape_and_records_it_once_per_line(tmp_path,
         lambda: importlib.import_module("wave"),
         lambda: creates(__file__).close(),
         lambda: ctypes.CDLL(None).rename and LIBC.strlen(b"abc"),
+        lambda: ctypes.CFUNCTYPE(ctypes.c_int, ctypes.c_char_p)(("strlen", LIBC))(b"abc"),
         lambda: os.listdir(os.path.dirname(os.__file__)),
     ],
 )

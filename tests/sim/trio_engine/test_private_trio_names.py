@@ -97,7 +97,11 @@ CANARIES = {
     "the messages by which tasks wait": lambda: has(
         _traps, "CancelShieldedCheckpoint", "PermanentlyDetachCoroutineObject", "WaitTaskRescheduled"
     ),
-    "Task._attempt_abort, which delivers the exception of a signal handler": lambda: takes(_run.Task._attempt_abort, "raise_cancel"),
+    "the delivery of a KeyboardInterrupt": lambda: (
+        takes(_run.Task._attempt_abort, "raise_cancel")
+        or has(_run.Task, "_attempt_delivery_of_pending_ki")
+        or has(a_runner(), "deliver_ki", "ki_pending")
+    ),
     "the places where a deadlocked task waits": lambda: has(_run.Nursery, "_nested_child_finished") or has(_parking_lot, "ParkingLot"),
     "the state that the ends of a memory channel share": lambda: (
         [] if len({id(end._state) for end in trio.open_memory_channel(0)}) == 1 else ["_state"]
@@ -194,7 +198,7 @@ CANARIES = {
 }
 
 CHECKED = {
-    *("ParkingLot", "_attempt_abort", "_nested_child_finished", "_state"),
+    *("ParkingLot", "_attempt_abort", "_attempt_delivery_of_pending_ki", "_nested_child_finished", "_state"),
     *("_threads", "_path", "_file_io", "_send_message_to_trio"),
     *("_socket", "_resolver", "_socket_factory", "_SocketType", "_nonblocking_helper", "_sock", "_did_shutdown_SHUT_WR"),
     *("_highlevel_serve_listeners", "_run_handler", "_has_been_entered", "_close", "CancelStatus", "_activate_cancel_status"),
