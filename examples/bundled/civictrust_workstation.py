@@ -1,11 +1,13 @@
 """The operators' machine.  It creates the cluster's folder, and stands in for ssh and scp.
 
 A POST runs `civictrust` with the parts of its path as arguments.  A GET returns the configuration of one process, or a file
-of the backup.
+of the backup.  A POST of `/copy` copies the cluster's folder to `/moved`, and a GET of `/moved` returns whether that exists.
 """
 
 import io
 import json
+import os
+import shutil
 import sys
 import threading
 from contextlib import suppress
@@ -34,6 +36,9 @@ class Shell(BaseHTTPRequestHandler):
         self.reply(json.dumps(self.run([unquote(part) for part in self.path.split("/")[1:]])).encode())
 
     def run(self, words: list[str]) -> tuple[int, str, str]:
+        if words == ["copy"]:
+            shutil.copytree("/trust", "/moved")
+            return 0, "", ""
         return civictrust(words), sys.stdout.getvalue(), sys.stderr.getvalue()
 
     def do_GET(self) -> None:
@@ -41,7 +46,10 @@ class Shell(BaseHTTPRequestHandler):
         if name == "restored":
             self.reply(json.dumps(BACKUP_USED.is_set()).encode())
             return
-        if name in ("cluster.json", "nightly"):
+        if name == "moved":
+            self.reply(b"yes" if Path("/moved").exists() else b"")
+            return
+        if name in ("cluster.json", "nightly", "revocations.json"):
             BACKUP_USED.set()
             self.reply(Path("/trust", name).read_bytes())
             return
@@ -63,8 +71,10 @@ class Server(ThreadingHTTPServer):
 
 
 def main(shell: type[Shell], issuers: list[str]) -> None:
-    assert civictrust(["init", "/trust", "--issuers", ",".join(issuers)]) == 0
-    assert civictrust(["address", *(f"{name}={name}:7100" for name in ("log", "n1", "n2", "n3"))]) == 0
+    count = int(os.environ.get("NODES", "3"))
+    names = ["log", *(f"n{number + 1}" for number in range(count))]
+    assert civictrust(["init", "/trust", "--issuers", ",".join(issuers), f"--nodes={count}"]) == 0
+    assert civictrust(["address", *(f"{name}={name}:7100" for name in names)]) == 0
     sys.stdout, sys.stderr = Terminal(), Terminal()
     Server(("", 80), shell).serve_forever(poll_interval=None)
 

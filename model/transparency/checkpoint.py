@@ -13,7 +13,10 @@ import msgspec
 from .merkle import HASH_SIZE
 from .note import NoteError, VerifierKey, decode_base64, open_note, parse_note, sign_note
 
-__all__ = ["Checkpoint", "open_checkpoint", "parse_checkpoint", "parse_decimal", "sign_checkpoint"]
+__all__ = ["ORIGIN", "Checkpoint", "open_checkpoint", "parse_checkpoint", "parse_decimal", "sign_checkpoint"]
+
+ORIGIN = "civictrust"
+"""The name under which CivicTrust's log signs."""
 
 
 class Checkpoint(msgspec.Struct, frozen=True):
@@ -56,14 +59,16 @@ def sign_checkpoint(checkpoint: Checkpoint, secret: bytes) -> str:
     return sign_note(checkpoint.text(), checkpoint.origin, secret)
 
 
-def open_checkpoint(note: str, public: bytes) -> Checkpoint:
-    """Verify a note against the log's public key and return its checkpoint.  The origin is used as the key name.
+def open_checkpoint(note: str, public: bytes, origin: str = ORIGIN) -> Checkpoint:
+    """Verify a note against the log's public key and origin, and return its checkpoint.  The origin is used as the key name.
 
     Raises:
-        NoteError: The note is not a checkpoint or is not signed with that key.
+        NoteError: The note is not a checkpoint, is not signed with that key, or belongs to another log.
     """
     checkpoint = parse_checkpoint(parse_note(note).text)
-    open_note(note, (VerifierKey(checkpoint.origin, public),))
+    if checkpoint.origin != origin:
+        raise NoteError(f"the checkpoint belongs to the log {checkpoint.origin[:80]!r}, not to {origin!r}")
+    open_note(note, (VerifierKey(origin, public),))
     return checkpoint
 
 

@@ -30,14 +30,13 @@ import trio
 from ...properties.history import Value
 from ...sim.host import Host, Message, Program
 from ..wal import WalCorruptionError, WalFile
-from .checkpoint import Checkpoint, sign_checkpoint
+from .checkpoint import ORIGIN, Checkpoint, sign_checkpoint
 from .merkle import EMPTY_ROOT, HASH_SIZE
 from .state import LogState, checkpoint_record, leaves_record
 
 __all__ = ["KILLPOINTS", "TransparencyLog", "transparency_log"]
 
 PATH = "transparency.wal"
-ORIGIN = "civictrust"
 INTERVAL = 0.2
 """Default delay between a submission and its checkpoint, in seconds."""
 

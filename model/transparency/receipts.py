@@ -11,7 +11,7 @@ from enum import StrEnum
 
 import msgspec
 
-from .checkpoint import open_checkpoint, parse_decimal
+from .checkpoint import ORIGIN, open_checkpoint, parse_decimal
 from .merkle import HASH_SIZE, leaf_hash, verify_inclusion
 from .note import NoteError, decode_base64
 
@@ -68,17 +68,17 @@ def _decode_hash(text: str, what: str) -> bytes:
     return found
 
 
-def verify_receipt(receipt: Receipt, digest: bytes, log_public: bytes) -> str | None:
+def verify_receipt(receipt: Receipt, digest: bytes, log_public: bytes, origin: str = ORIGIN) -> str | None:
     """Return None if the receipt proves that `digest` was logged.  Otherwise return the name of the first check that fails:
 
-    - `checkpoint`: the checkpoint is malformed or not signed with the log's 32-byte key.
+    - `checkpoint`: the checkpoint is malformed, is not signed with the log's 32-byte key, or has another origin.
     - `inclusion`: the proof does not link the receipt's digest to the checkpoint's root.
     - `hash`: the receipt is valid but is for another digest.
 
     Cost: one signature check, cached per checkpoint, and one hash per tree level.
     """
     try:
-        checkpoint = open_checkpoint(receipt.checkpoint, log_public)
+        checkpoint = open_checkpoint(receipt.checkpoint, log_public, origin)
     except NoteError:
         return "checkpoint"
     if not verify_inclusion(leaf_hash(receipt.digest), receipt.index, checkpoint.size, receipt.proof, checkpoint.root):

@@ -70,6 +70,21 @@ def test_an_old_node_cannot_undo_a_restore():
     assert "n3 state mode=outdated" in output
 
 
+@pytest.mark.smoke("RevocationsLost")
+@pytest.mark.parametrize(
+    ("mutant", "complaint"),
+    [
+        pytest.param("RevocationsLost", "the suspect document is VALID again", id="RevocationsLost"),
+        pytest.param("OldMajorityIgnored", "although the old majority answers", id="OldMajorityIgnored"),
+        pytest.param("OldMajorityAnchored", "the old majority got lot-1 anchored", id="OldMajorityAnchored"),
+    ],
+)
+def test_a_fault_of_a_restore_is_caught(mutant, complaint):
+    actions = [Call(0.1, "c1", "move"), Call(3.0, "c1", "issue_on_old_node", {"request": "lot-1"})]
+    assert [str(verdict) for verdict in run_bundled("Moved", actions).verdicts if verdict.status is not Status.VALID] == []
+    assert complaint in "\n".join(run_bundled(mutant, actions).failure.evidence.lines)
+
+
 def test_status_fails_while_a_repair_is_interrupted():
     actions = [
         Inject(0.1, faults.DiskLoss(target="n2", duration=0.1)),
@@ -85,7 +100,7 @@ def test_status_fails_while_writes_keep_failing():
     assert_only_the_mutant_fails("Monitored", "FailedWritesHidden", [*stalls, issue(0.2, 1)], "status passed after each", calm_at=12.0)
 
 
-@pytest.mark.parametrize("reference", ["civictrust_restore.py:Restored", "civictrust_monitoring.py:Monitored"])
+@pytest.mark.parametrize("reference", ["civictrust_restore.py:Restored", "civictrust_move.py:Moved", "civictrust_monitoring.py:Monitored"])
 def test_a_search_of_recoveries_passes(tmp_path, reference):
     command = [sys.executable, "-m", "killpoint", "explore", f"{EXAMPLES}/bundled/{reference}", "--examples=30", "--jobs=1"]
     done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)

@@ -165,6 +165,9 @@ def _add_checkpoint_arguments(command: argparse.ArgumentParser) -> None:
 def _add_restore_arguments(command: argparse.ArgumentParser) -> None:
     command.add_argument("file", type=Path, metavar="FILE", help="the checkpoint file to restore")
     command.add_argument("--log-only", action="store_true", help="rebuild only the transparency log, from FILE and the running nodes")
+    command.add_argument(
+        "--revocations", type=Path, action="append", default=[], metavar="FILE", help="another operator's revocations.json; may be repeated"
+    )
     _add_key_option(command)
 
 

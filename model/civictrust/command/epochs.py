@@ -4,7 +4,8 @@ A cluster starts in epoch 0, and each restore begins a later one.  Raft cannot t
 checkpoint's terms and indices.  So each node stores its epoch with its data, and `fence.py` drops the messages of any other epoch.
 
 Machines that restore one checkpoint separately must agree on the epoch, so they derive it from the checkpoint.  A command that restores a
-majority needs no such agreement.  It takes the current time, which is new even if `restore.json` was lost.
+majority needs no such agreement.  It takes the current time, which is new even if `restore.json` was lost.  The transparency
+log refuses the epochs below the last one that it has seen, so a restore also begins above that one.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from pathlib import Path
 
 from ..checkpoint import Checkpoint
 from .errors import BadInputError
-from .installation import DATA, EPOCH, RESTORE, Epoch, Restore, read
+from .installation import DATA, EPOCH, LOG, RESTORE, Epoch, Restore, read
 
 __all__ = ["describe_remedy", "plan_restore", "read_epoch", "read_required_epoch"]
 
@@ -36,7 +37,8 @@ def read_epoch(data: Path, name: str) -> Epoch:
     try:
         return read(data / EPOCH, Epoch)
     except BadInputError as error:
-        raise BadInputError(f"{error}; otherwise {describe_remedy(name)}") from None
+        remedy = "remove it, since the leader announces its epoch again" if name == LOG else describe_remedy(name)
+        raise BadInputError(f"{error}; otherwise {remedy}") from None
 
 
 def read_required_epoch(home: Path) -> int:
@@ -45,17 +47,31 @@ def read_required_epoch(home: Path) -> int:
     return last.epoch if last is not None and last.majority else 0
 
 
-def plan_restore(home: Path, checkpoint: Checkpoint, nodes: Collection[str], members: Collection[str], now: float) -> Restore:
-    """Return the record of a restore of `nodes`.  A minority that the last restore of this checkpoint left out joins its epoch."""
+def plan_restore(
+    home: Path,
+    checkpoint: Checkpoint,
+    nodes: Collection[str],
+    members: Collection[str],
+    now: float,
+    *,
+    log_epoch: int = 0,
+    running: Collection[int] = (),
+) -> Restore:
+    """Return the record of a restore of `nodes`.  A minority that the last restore of this checkpoint left out joins its epoch.
+
+    `log_epoch` is the transparency log's epoch, and `running` are those of the nodes that answer.
+    """
     last = _read_last_restore(home)
     taken = _count_milliseconds(checkpoint.time)
     epoch = 1 + (taken if last is None else max(taken, last.epoch))
     restored = set(nodes)
     if _is_majority(restored, members):
-        epoch = max(epoch, _count_milliseconds(now))
-    elif last is not None and last.checkpoint == taken and restored.isdisjoint(last.nodes):
+        epoch = max(epoch, _count_milliseconds(now), log_epoch + 1)
+    elif last is not None and last.checkpoint == taken and last.epoch >= log_epoch and restored.isdisjoint(last.nodes):
         epoch = last.epoch
         restored.update(last.nodes)
+    elif epoch < log_epoch or (epoch == log_epoch and epoch not in running):
+        epoch = log_epoch + 1 + taken % 1000  # Machines that were given different checkpoints should not share an epoch.
     return Restore(epoch, taken, tuple(sorted(restored)), _is_majority(restored, members))
 
 

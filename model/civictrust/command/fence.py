@@ -5,12 +5,14 @@ releases ignore the contents of a heartbeat, so they take no part in a restored 
 
 - A reply, because its request has passed the fence.
 - A status request, by which an empty node learns that the cluster is not new.
-- A message to or from the transparency log, which a restore keeps.
+- A query to the transparency log, which a restore keeps.
 
 A restored leader also announces its epoch.  An empty node then adopts it, and a node with earlier data stops serving for good.  A node
 that has heard the announcement repeats it to any sender of epoch 0, so that an old majority cannot outvote it.  Otherwise only a leader
 announces, because one node must not stop a working cluster: it may have been restored by mistake, or the cluster may have got a lower
 epoch from a later restore without `restore.json`.
+
+The transparency log has its own fence, in `served_log.py`.
 """
 
 from __future__ import annotations
@@ -31,7 +33,7 @@ from .epochs import describe_remedy, read_epoch
 from .installation import EPOCH, LOG, Epoch, write
 from .requests import Dialect, Rules
 
-__all__ = ["FencedHost"]
+__all__ = ["LEADS", "FencedHost", "is_submission"]
 
 STATUS, LEADS = ("status",), ("leads-epoch",)
 
@@ -46,7 +48,7 @@ class FencedHost(ServiceHost):
 
     def __init__(self, identity: ServiceConfig, journal: StatusLog) -> None:
         super().__init__(identity, Rules(), journal, Dialect())
-        self._data = identity.data
+        self.data = identity.data
         self._nodes = self.peers
         stored = read_epoch(identity.data, identity.name)
         self.epoch = stored.number
@@ -58,16 +60,16 @@ class FencedHost(ServiceHost):
 
     def transmit(self, to: str, body: Value, form: int, request: int) -> None:
         """Send a message, with this node's epoch if it needs one."""
-        if self.epoch and form != REPLY and to != LOG and body != STATUS:
+        if self.epoch and form != REPLY and body != STATUS and (to != LOG or body == LEADS or is_submission(body)):
             body, form = (self.epoch, form, encode(body, self._dialect)), HEARTBEAT
         with suppress(UnknownMember):
             super().transmit(to, body, form, request)
 
     def announce_epoch(self) -> None:
-        """Notify the other nodes that this epoch has a leader."""
+        """Notify the other nodes and the log that this epoch has a leader."""
         if self.epoch:
             self._mark_established()
-            for name in self._nodes:
+            for name in (*self._nodes, LOG):
                 self.transmit(name, LEADS, PLAIN, 0)
 
     def _mark_established(self) -> None:
@@ -75,7 +77,7 @@ class FencedHost(ServiceHost):
             return
         self._established = True
         with suppress(OSError):  # Without the mark, this node needs another announcement after its next start.
-            write(self._data / EPOCH, Epoch(self.epoch, established=True))
+            write(self.data / EPOCH, Epoch(self.epoch, established=True))
 
     def _from_member(self, sender: str, parcel: Value) -> None:
         match parcel:
@@ -132,7 +134,7 @@ class FencedHost(ServiceHost):
 
     def _adopt_announced_epoch(self) -> None:
         try:
-            write(self._data / EPOCH, Epoch(self._announced, established=True))
+            write(self.data / EPOCH, Epoch(self._announced, established=True))
         except OSError as error:  # The next announcement repeats the attempt.
             self.observe(mode=Mode.DISK_ERROR.value, damaged=(EPOCH, str(error)))
             return
@@ -145,14 +147,19 @@ class FencedHost(ServiceHost):
     def _mark_outdated(self) -> None:
         self._outdated = True
         with suppress(OSError):  # Without the mark, the leader stops this node again after its next start.
-            write(self._data / EPOCH, Epoch(self.epoch, outdated=True))
+            write(self.data / EPOCH, Epoch(self.epoch, outdated=True))
 
     async def _refuse_requests(self) -> None:
         why = f"its data is from before a restore; {describe_remedy(self.name)}"
-        self.observe(mode=Mode.OUTDATED.value, role=Mode.OUTDATED.value, damaged=(self._data.name, why))
+        self.observe(mode=Mode.OUTDATED.value, role=Mode.OUTDATED.value, damaged=(self.data.name, why))
         while True:
             message = await self.receive()
             if message.body == STATUS:
                 message.reply((("name", self.name), ("mode", Mode.OUTDATED.value), ("damage", why)))
             elif isinstance(message.body, tuple):
                 message.reply(("refused", why))
+
+
+def is_submission(body: Value) -> bool:
+    """Return True if a message asks the transparency log for new leaves."""
+    return isinstance(body, tuple) and body[:1] == ("log-submit",)

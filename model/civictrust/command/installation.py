@@ -8,7 +8,7 @@
     DIR/endorsed.json    the documents whose bundles outlast a rotation of the secrets
     DIR/restore.json     the last restore that was made from this folder
     DIR/n1/node.json     one process's configuration and secrets (the folder can be moved to another machine)
-    DIR/n1/data/         that process's data, with `epoch.json` after a restore
+    DIR/n1/data/         that process's data, with `epoch.json` after a restore, and `reapply.json` until its revocations are logged
 
 Each file is a JSON object with a versioned `format` and a `checksum` of the other fields.  A file with a wrong checksum is refused, because
 one flipped bit in an address or key could make a node diverge.
@@ -44,13 +44,16 @@ __all__ = [
     "LOG",
     "NODE",
     "OPERATOR",
+    "REAPPLY",
     "RESTORE",
     "REVOCATIONS",
     "Cluster",
     "Endorsed",
     "Epoch",
+    "LostRevocation",
     "Node",
     "Operator",
+    "Reapply",
     "Restore",
     "Revocation",
     "Revocations",
@@ -64,7 +67,7 @@ __all__ = [
 ]
 
 CLUSTER, NODE, OPERATOR, REVOCATIONS = "cluster.json", "node.json", "operator.key", "revocations.json"
-ENDORSED, EPOCH, RESTORE = "endorsed.json", "epoch.json", "restore.json"
+ENDORSED, EPOCH, RESTORE, REAPPLY = "endorsed.json", "epoch.json", "restore.json", "reapply.json"
 
 DATA, LOCK = "data", "lock"
 """The names of the data directory and the lock file in a process's folder."""
@@ -185,6 +188,20 @@ class Revocations(msgspec.Struct, frozen=True, tag="revocations", tag_field="kin
     revocations: tuple[Revocation, ...]
 
 
+class LostRevocation(msgspec.Struct, frozen=True):
+    """A revocation that a checkpoint lacks: the key's name, the Unix time of the theft, and the log index of its first suspect document."""
+
+    key: str
+    since: float | None = None
+    first_suspect: int | None = None
+
+
+class Reapply(msgspec.Struct, frozen=True, tag="reapply", tag_field="kind"):
+    """The revocations that a restored node logs before it serves; see `lost_revocations.py`."""
+
+    revocations: tuple[LostRevocation, ...]
+
+
 class Epoch(msgspec.Struct, frozen=True, tag="epoch", tag_field="kind"):
     """The epoch of a node's data, whether a later epoch has replaced it, and whether it has had a leader; see `epochs.py`."""
 
@@ -202,13 +219,13 @@ class Restore(msgspec.Struct, frozen=True, tag="restore", tag_field="kind"):
     majority: bool
 
 
-Kind = TypeVar("Kind", Cluster, Node, Operator, Revocations, Secrets, Endorsed, Epoch, Restore)
+Kind = TypeVar("Kind", Cluster, Node, Operator, Revocations, Secrets, Endorsed, Epoch, Restore, Reapply)
 
 PRIVATE = (Node, Operator, Secrets)
 """The kinds of file that contain secrets."""
 
 
-def write(path: Path, content: Cluster | Node | Operator | Revocations | Secrets | Endorsed | Epoch | Restore) -> None:
+def write(path: Path, content: Cluster | Node | Operator | Revocations | Secrets | Endorsed | Epoch | Restore | Reapply) -> None:
     """Write a configuration file atomically.  Only the owner can read files that contain secrets."""
     fields = msgspec.to_builtins(content)
     version = _choose_version(str(fields["kind"]), fields)

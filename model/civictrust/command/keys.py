@@ -84,7 +84,11 @@ def _add_issuer_key(options: Namespace, client: Client) -> None:
         return
     overlap = (options.overlap,) if options.action == "rotate" else ()
     again = f"the key may have been made: repeat the command with --id {shlex.quote(key)}"
-    index = send_key_change(client, (options.action, options.issuer, key, new_secret(), *overlap), again)
+    send_key_change(client, (options.action, options.issuer, key, new_secret(), *overlap), again)
+    try:  # After a revocation, a key's period begins before the entry that adds it.
+        index = next(row["from"] for row in read_keys(client) if row["key"] == key)
+    except UnknownOutcomeError as error:
+        raise UnknownOutcomeError(f"{error}; {again}") from None
     lines = [f"{options.issuer} signs with {key} from index {index} on"]
     if not own:
         others = ", ".join(dict.fromkeys(str(row["issuer"]) for row in keys))
@@ -239,5 +243,5 @@ def _record_revocation(options: Namespace, revocation: Revocation) -> list[str]:
     try:
         record_revocation(options.cluster, revocation)
     except (BadInputError, OSError) as error:
-        return [f"it is not recorded in {REVOCATIONS} ({describe_expected_error(error)}); write it down, to repeat it after a restore"]
+        return [f"it is not recorded in {REVOCATIONS} ({describe_expected_error(error)}); repeat the command, or a restore may undo it"]
     return []

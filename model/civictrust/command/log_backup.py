@@ -15,7 +15,8 @@ import trio
 from ....real.service.disk import FreshDisk
 from ....sim.host import Disk
 from ...transparency import Checkpoint, sign_checkpoint
-from ...transparency.log import ORIGIN, PATH
+from ...transparency.checkpoint import ORIGIN
+from ...transparency.log import PATH
 from ...transparency.state import LogState, checkpoint_record, leaves_record
 from ...wal import WalFile
 from ..ledger import Ledger

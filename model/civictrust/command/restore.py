@@ -4,9 +4,10 @@ Before it writes anything, the command checks that the state matches the checkpo
 missing.  It rebuilds the transparency log if that has no data, and otherwise checks that it has every anchored document.  The operator must
 then check that the running cluster issues and anchors a new document.
 
-The restored nodes begin a new epoch, and so refuse a node that returns with its old data (`epochs.py`).
+It refuses while an old majority answers (`survivors.py`).  The restored nodes begin a new epoch, and so refuse a node that returns with its
+old data (`epochs.py`).
 
-Everything after the checkpoint is lost, including revocations.  The command warns about this and lists the recorded revocations to repeat.
+Everything after the checkpoint is lost, except the recorded revocations, which the nodes apply before they serve (`lost_revocations.py`).
 """
 
 from __future__ import annotations
@@ -44,23 +45,28 @@ from .installation import (
     LOCK,
     LOG,
     NODE,
+    REAPPLY,
     RESTORE,
-    REVOCATIONS,
     Cluster,
     Epoch,
+    LostRevocation,
     Node,
+    Reapply,
+    Revocations,
     read,
     refuse_retired,
     write,
 )
 from .log_backup import fetch_leaves, find_missing_leaves, read_leaves, write_log
+from .lost_revocations import list_commands, list_lost_revocations
 from .members import choose_restored_members
 from .output import count, show
-from .revocations import find_lost, find_unknown, format_revoke_command, read_revocations
+from .revocations import read_revocations
 from .roster import list_chosen_members
+from .survivors import find_survivors, refuse_old_majority
 from .verify import build_trust
 
-LOST = "later documents, rotations and revocations are lost: a key that was revoked later signs again until you repeat its revocation"
+LOST = "later documents and rotations are lost, and so is any later revocation that another folder has recorded"
 
 LOST_LEAVES = "leaves after the checkpoint are lost: their bundles still verify, but the log will reuse their numbers"
 
@@ -77,7 +83,9 @@ def run(options: Namespace) -> int:
             f"{options.cluster} has no node folder: restore needs the folders that civictrust init made, without their data"
         )
     nodes = [read(folder / NODE, Node) for folder in folders]
-    recorded = read_revocations(options.cluster)
+    recorded = [*read_revocations(options.cluster)]
+    for path in options.revocations:
+        recorded += read(path, Revocations).revocations
     for folder in folders:
         _require_empty(folder, "; if only the transparency log is lost, use --log-only")
     log = options.cluster / LOG
@@ -86,6 +94,7 @@ def run(options: Namespace) -> int:
         _require_empty(log)
     _check_keys(options.cluster)
     leaves = None if rebuild else _read_existing_log(options)
+    survivors = find_survivors(options.cluster, nodes)
     notes: list[str] = []
     try:
         with options.file.open("rb") as file:
@@ -93,31 +102,37 @@ def run(options: Namespace) -> int:
             snapshot = Snapshot.decode(checkpoint.state)
             ledger = Ledger.load(nodes[0].make_key_ring().public, snapshot.data)
             problem = check_state(checkpoint, ledger) or check_revocations(checkpoint, ledger)
-            standing = check_documents(documents, ledger)
+            lost = list_lost_revocations(recorded, ledger, documents)
+            for command in list_commands(lost, ledger):  # The verdicts below are then those that the cluster will give.
+                ledger.apply(ledger.index + 1, command)
+            standing = check_documents(read_checkpoint(file)[1], ledger)
             if leaves is not None and (missing := find_missing_leaves(leaves, ledger)):
                 problem = problem or f"the transparency log lacks {count(len(missing), 'anchored document')}: {REBUILD}"
             if not problem and not standing.problem:
                 names = [node.name for node in nodes]
                 saved = (*snapshot.members, *list_chosen_members(ledger))  # The checkpoint may be from the middle of a repair.
                 members = choose_restored_members(options.cluster, saved, names)
-                plan = plan_restore(options.cluster, checkpoint, names, members, now())
+                running = [node.epoch for node in survivors.nodes.values()]
+                plan = plan_restore(options.cluster, checkpoint, names, members, now(), log_epoch=survivors.log_epoch, running=running)
+                refuse_old_majority(survivors.nodes, plan.epoch)
                 with _undoing_after_error() as written:
                     if rebuild:
-                        notes = [*_rebuild_log(log, checkpoint.leaves, ledger), LOST_LEAVES]
+                        notes = [*_rebuild_log(log, checkpoint.leaves, ledger, plan.epoch if plan.majority else 0), LOST_LEAVES]
                         written.append(log)
                     for folder in folders:
                         _, documents = read_checkpoint(file)
-                        trio.run(_write_data, folder, msgspec.structs.replace(snapshot, members=members), documents, plan.epoch)
+                        trio.run(_write_data, folder, msgspec.structs.replace(snapshot, members=members), documents, plan.epoch, lost)
                         written.append(folder)
                     write(options.cluster / RESTORE, plan)
                 if absent := [name for name in members if name not in plan.nodes]:
                     notes.append(f"not restored here: {', '.join(absent)}; a node that returns with its old data is refused, see OLD NODE")
+    except BadInputError:
+        raise
     except ValueError as error:
         raise BadInputError(f"{options.file}: {error}") from None
     problem = problem or standing.problem
-    keys = ledger.summarize_key_use()
-    unknown = find_unknown(recorded, keys, ledger.reserved_names())
-    lost = [format_revoke_command(revocation) for revocation in (*find_lost(recorded, keys), *unknown)]
+    reapplied = list(dict.fromkeys(revocation.key for revocation in lost))
+    unknown = [key for key in reapplied if ledger.key(key) is None]
     doubts = [*_find_doubts(options.cluster, ledger, log_checked=rebuild or leaves is not None)]
     claim = "are correctly signed" if doubts else "verify"
     facts = {
@@ -131,8 +146,8 @@ def run(options: Namespace) -> int:
         "revocations": len(checkpoint.revocations),
         "taken": format_utc_time(checkpoint.time),
         "warning": LOST,
-        "repeat": lost,
-        "unknown_keys": [revocation.key for revocation in unknown],
+        "reapplied": reapplied,
+        "unknown_keys": unknown,
     }
     if problem:
         show(options, facts, [f"nothing was restored: {problem}"])
@@ -143,11 +158,10 @@ def run(options: Namespace) -> int:
         *notes,
         *doubts,
         f"{len(checkpoint.revocations)} revocations are restored",
+        f"revoked after the checkpoint, and again before the nodes serve: {', '.join(reapplied) or 'no key'}",
+        *(f"the checkpoint does not know the revoked key {key}; its name stays reserved" for key in unknown),
         f"WARNING: the checkpoint is from {format_utc_time(checkpoint.time)}; {LOST}",
-        f"{REVOCATIONS} lists {'these' if lost else 'no'} revocations to repeat; it omits any made elsewhere or by an earlier release",
-        *(f"  {command}" for command in lost),
-        *(f"the checkpoint does not know the revoked key {each.key}; repeating its revocation reserves its name" for each in unknown),
-        "next: start all processes, repeat the revocations and rotations, then issue a document and verify it",
+        "next: start all processes, repeat the rotations, then issue a document and verify it",
     )
     show(options, facts, lines)
     return GOOD
@@ -168,7 +182,8 @@ def _restore_only_log(options: Namespace) -> int:
     except ValueError as error:
         raise BadInputError(f"{options.file}: {error}") from None
     ledger, _ = fetch_ledger(client, options.timeout)
-    notes = _rebuild_log(folder, checkpoint.leaves, ledger)
+    serving = find_survivors(options.cluster, [read(folder / NODE, Node)]).nodes.values()
+    notes = _rebuild_log(folder, checkpoint.leaves, ledger, max((node.epoch for node in serving if node.has_leader), default=0))
     show(options, {"restored": True, "notes": notes}, [*notes, "next: start the log, then run civictrust status"])
     return GOOD
 
@@ -240,11 +255,11 @@ def _find_doubts(home: Path, ledger: Ledger, *, log_checked: bool) -> Iterator[s
         yield f"{count(waiting, 'document')} must still be anchored, which happens when the cluster runs"
 
 
-def _rebuild_log(folder: Path, saved: Sequence[bytes], ledger: Ledger) -> list[str]:
+def _rebuild_log(folder: Path, saved: Sequence[bytes], ledger: Ledger, epoch: int) -> list[str]:
     """Write the log's data from the `saved` leaves and the ledger's other anchored documents.  Return the lines to print."""
     missing = find_missing_leaves(saved, ledger)
     leaves = [*saved, *(digest for _, digest in missing)]
-    with _create_data(folder) as disk:
+    with _create_data(folder, epoch) as disk:
         trio.run(write_log, disk, leaves, bytes.fromhex(read(folder / NODE, Node).log_secret))
     lines = [f"the transparency log is rebuilt with {count(len(leaves), 'digest')}"]
     if any(number != place for place, (number, _) in enumerate(missing, len(saved))):
@@ -252,8 +267,8 @@ def _rebuild_log(folder: Path, saved: Sequence[bytes], ledger: Ledger) -> list[s
     return lines
 
 
-async def _write_data(folder: Path, snapshot: Snapshot, documents: Iterator[bytes], epoch: int) -> None:
-    with _create_data(folder, epoch) as disk:
+async def _write_data(folder: Path, snapshot: Snapshot, documents: Iterator[bytes], epoch: int, lost: Sequence[LostRevocation]) -> None:
+    with _create_data(folder, epoch, lost) as disk:
         store = ContentStore(disk)
         for content in documents:
             await store.put(parse_signed(content))
@@ -261,14 +276,16 @@ async def _write_data(folder: Path, snapshot: Snapshot, documents: Iterator[byte
 
 
 @contextmanager
-def _create_data(folder: Path, epoch: int = 0) -> Iterator[FreshDisk]:
-    """Yield a disk under a new temporary name, then rename it to the process's data folder.  The transparency log has no epoch."""
+def _create_data(folder: Path, epoch: int, lost: Sequence[LostRevocation] = ()) -> Iterator[FreshDisk]:
+    """Yield a disk under a new temporary name, then rename it to the process's data folder."""
     data = (folder / DATA).resolve()  # It may be a link to another disk.
     with name_folder_in_errors(data), TemporaryDirectory(prefix=f"{DATA}.restoring-", dir=data.parent) as temporary:
         draft = Path(temporary, DATA)
         draft.mkdir()
         if epoch:
             write(draft / EPOCH, Epoch(epoch))
+        if lost:
+            write(draft / REAPPLY, Reapply(tuple(lost)))
         disk = FreshDisk(draft)
         yield disk
         disk.finish()

@@ -1,8 +1,9 @@
 """The operator's record of acknowledged revocations, kept in `revocations.json` beside `cluster.json`.
 
-A restore sets the cluster back to a checkpoint, so a key that was revoked later signs again.  This record is outside the nodes' data and
-survives the restore.  `restore` and `status` compare it with the cluster's keys, and name each revocation that must be repeated.
-A key that was made after the checkpoint is gone.  Repeating its revocation reserves its name, so that no other key is mistaken for it.
+A restore sets the cluster back to a checkpoint, which lacks later revocations.  This record is outside the nodes' data and survives the
+restore, which applies it again (`lost_revocations.py`).  `status` compares it with the cluster's keys, and names each revocation that is
+missing, as after a restore from another folder.  A key that was made after the checkpoint is gone.  Repeating its revocation reserves its
+name, so that no other key is mistaken for it.
 """
 
 from __future__ import annotations

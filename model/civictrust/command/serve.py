@@ -31,7 +31,7 @@ from .arguments import ELECTION_TIMEOUT, GOOD, INTERRUPTED, PREFIX
 from .errors import BadInputError, UnhealthyError
 from .installation import DATA, LOCK, LOG, NODE, Node, parse_address, read, refuse_retired
 from .output import show
-from .served_log import ServedLog
+from .served_log import LogHost, ServedLog
 from .served_node import ServedNode
 from .symptoms import WatchedHost
 
@@ -44,8 +44,8 @@ JOURNAL = ("role", "term", "leader", "mode", "members", "revoked", "snapshot", "
 """The observations that are written to the process's output when they change."""
 
 
-def run(options: Namespace) -> int:
-    """Run the process until it is stopped, or start it in the background with `--detach`."""
+def run(options: Namespace, *, log_host_type: type[LogHost] = LogHost) -> int:
+    """Run the process until it is stopped, or start it in the background with `--detach`.  A planted bug replaces `log_host_type`."""
     folder = folder_of(options)
     node = read(folder / NODE, Node)
     refuse_retired(node, options.cluster)
@@ -55,7 +55,7 @@ def run(options: Namespace) -> int:
     with locked(folder / LOCK):
         make_directory(folder / DATA)
         _refuse_newer(folder / DATA)
-        stopped = trio.run(_serve, node, folder, options)
+        stopped = trio.run(_serve, node, folder, options, log_host_type if node.name == LOG else WatchedHost)
     return INTERRUPTED if stopped is signal.SIGINT else GOOD
 
 
@@ -112,7 +112,7 @@ def folder_of(options: Namespace) -> Path:
     raise BadInputError(f"{options.process} is not a process folder: there is no {NODE} in it or in {options.cluster / options.process}")
 
 
-async def _serve(node: Node, folder: Path, options: Namespace) -> signal.Signals | None:
+async def _serve(node: Node, folder: Path, options: Namespace, host_type: type[WatchedHost]) -> signal.Signals | None:
     members = {name: parse_address(address) for name, address in (*node.nodes.items(), (LOG, node.log))}
     identity = ServiceConfig(
         name=node.name,
@@ -124,7 +124,7 @@ async def _serve(node: Node, folder: Path, options: Namespace) -> signal.Signals
         incarnation=_increment_incarnation(folder / INCARNATION),
         memory_limit=options.memory and options.memory * 1_000_000,
     )
-    host = WatchedHost(identity, StatusLog(node.name, sys.stderr, JOURNAL), options.election_timeout or ELECTION_TIMEOUT)
+    host = host_type(identity, StatusLog(node.name, sys.stderr, JOURNAL), options.election_timeout or ELECTION_TIMEOUT)
 
     def announce_ready() -> None:
         show(options, {"name": node.name, "address": node.listen}, f"{node.name} serves at {node.listen}")

@@ -13,12 +13,17 @@ from ...raft import Config
 from ..damaged import MARK
 from ..disk_errors import describe_disk_error
 from ..keys import KeyRing
-from ..node import SWEEP, CivicTrustNode
+from ..ledger import RESERVED
+from ..node import LOCAL, SWEEP, CivicTrustNode
 from .admission import leads_member, request_status
+from .lost_revocations import PendingRevocations
 from .roster import RosterAdministration, read_choices
 from .symptoms import WatchedHost
 
 __all__ = ["ServedNode"]
+
+PAUSE = 0.05
+"""Seconds between two attempts to submit lost revocations."""
 
 
 class ServedNode(CivicTrustNode):
@@ -29,6 +34,7 @@ class ServedNode(CivicTrustNode):
         self._service = host
         super().__init__(host, keys, log_key, joining=joining, replaced=replaced)
         self.administration = RosterAdministration(self, host.epoch)
+        self._pending = PendingRevocations(host.data)
         self.archive.copies.timeout *= host.slowness
 
     def raft_config(self) -> Config:
@@ -60,6 +66,23 @@ class ServedNode(CivicTrustNode):
             case body:
                 message.reply(await self.serve(body))
 
+    async def _compute_reply(self, body: Value) -> Value:
+        """Log the revocations that the restore has lost before the first answer that needs a leader."""
+        is_local = isinstance(body, tuple) and bool(body) and body[0] in LOCAL
+        if self._pending and not is_local:
+            await self.read_barrier()
+            for command in self._pending.list_commands(self.ledger):
+                await self.raft.propose(command)
+        return await super()._compute_reply(body)
+
+    async def _submit_pending_revocations(self) -> None:
+        """Send the lost revocations to the leader, whose machine may have been restored without them."""
+        while self._pending:
+            # One at a time: Raft would remember that it rejected a `suspect/3` which overtook its revocation.
+            for command in self._pending.list_commands(self.ledger)[:1]:
+                await self.submit(f"{RESERVED}reapply {command!r}", command)
+            await trio.sleep(PAUSE)
+
     async def _answer_write(self, message: Message) -> None:
         symptoms = self._service.symptoms
         symptoms.begin_write(message)
@@ -82,6 +105,7 @@ class ServedNode(CivicTrustNode):
         try:
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(super()._run_maintenance)
+                nursery.start_soon(self._submit_pending_revocations)
                 while True:
                     await trio.sleep(SWEEP)
                     host.peers = tuple(name for name in configured if name in self.raft.members) or configured

@@ -125,16 +125,18 @@ def test_a_malformed_checkpoint_is_refused(text: str, sentence: str) -> None:
 def test_a_checkpoint_is_signed_under_its_origin() -> None:
     checkpoint = Checkpoint("log", 3, sha256(b"root").digest(), ("extension",))
     note = sign_checkpoint(checkpoint, SECRET)
-    assert open_checkpoint(note, PUBLIC) == checkpoint
+    assert open_checkpoint(note, PUBLIC, "log") == checkpoint
+    with pytest.raises(NoteError, match="belongs to the log 'log', not to 'civictrust'"):
+        open_checkpoint(note, PUBLIC)
     with pytest.raises(NoteError, match="no signature is by a key"):
-        open_checkpoint(sign_note(checkpoint.text(), "another", SECRET), PUBLIC)
+        open_checkpoint(sign_note(checkpoint.text(), "another", SECRET), PUBLIC, "log")
 
 
 # -- receipts --------------------------------------------------------------------------------------------
 
 DIGESTS = tuple(sha256(bytes([number])).digest() for number in range(11))
 TREE = MerkleTree(DIGESTS)
-NOTE = sign_checkpoint(Checkpoint("log", 11, TREE.root()), SECRET)
+NOTE = sign_checkpoint(Checkpoint("civictrust", 11, TREE.root()), SECRET)
 RECEIPTS = tuple(Receipt(index, digest, TREE.inclusion_proof(index), NOTE) for index, digest in enumerate(DIGESTS))
 
 
@@ -146,8 +148,9 @@ def test_receipts_verify_after_a_round_trip() -> None:
 
 def test_the_first_failed_receipt_check_is_named() -> None:
     good = RECEIPTS[4]
-    other_log = Receipt(5, good.digest, good.proof, sign_checkpoint(Checkpoint("log", 11, TREE.root()), OTHER))
+    other_log = Receipt(5, good.digest, good.proof, sign_checkpoint(Checkpoint("civictrust", 11, TREE.root()), OTHER))
     assert verify_receipt(other_log, DIGESTS[5], PUBLIC) == "checkpoint"
+    assert verify_receipt(good, DIGESTS[4], PUBLIC, "example.com/staging") == "checkpoint"
     assert verify_receipt(Receipt(4, good.digest, good.proof, "no note"), DIGESTS[4], PUBLIC) == "checkpoint"
     assert verify_receipt(Receipt(5, good.digest, good.proof, NOTE), DIGESTS[5], PUBLIC) == "inclusion"
     assert verify_receipt(Receipt(4, DIGESTS[5], good.proof, NOTE), DIGESTS[5], PUBLIC) == "inclusion"

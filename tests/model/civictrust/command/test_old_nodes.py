@@ -3,26 +3,31 @@
 from __future__ import annotations
 
 import shutil
+import socket
+from argparse import Namespace
 from types import SimpleNamespace
 
 import pytest
-from clusters import cluster, until
+from clusters import RealCluster, cluster, until
 from test_runbook import Operator, issue
 
 from killpoint.model.civictrust.checkpoint import Checkpoint
+from killpoint.model.civictrust.command.cluster import Client
 from killpoint.model.civictrust.command.epochs import plan_restore, read_epoch, read_required_epoch
 from killpoint.model.civictrust.command.errors import BadInputError
 from killpoint.model.civictrust.command.installation import EPOCH, RESTORE, Epoch, write
+from killpoint.model.civictrust.command.log_backup import fetch_leaves
 from killpoint.model.civictrust.command.roster import list_chosen_members, read_choices
+from killpoint.model.civictrust.command.survivors import RunningNode, refuse_old_majority
 from killpoint.model.civictrust.ledger import RESERVED
 from killpoint.real.service.disk import MARKS
 
 MEMBERS = ("n1", "n2", "n3")
 
 
-def restore(home, nodes, *, taken=100.0, now=200.0):
+def restore(home, nodes, *, taken=100.0, now=200.0, **found):
     home.mkdir(exist_ok=True)
-    plan = plan_restore(home, Checkpoint(1, taken, "", {}, b""), nodes, MEMBERS, now)
+    plan = plan_restore(home, Checkpoint(1, taken, "", {}, b""), nodes, MEMBERS, now, **found)
     write(home / RESTORE, plan)
     return plan.epoch
 
@@ -52,6 +57,26 @@ def test_machines_that_pass_on_the_record_begin_one_new_epoch_from_the_same_chec
     first = restore(tmp_path, ["n1"])
     (second,) = {restore(tmp_path, [name]) for name in MEMBERS}
     assert first < second
+
+
+@pytest.mark.parametrize("nodes", [["n1"], MEMBERS])
+@pytest.mark.parametrize("log_epoch", [100_001, 900_000])
+def test_a_restore_begins_above_the_epoch_of_the_log(tmp_path, nodes, log_epoch):
+    assert restore(tmp_path, nodes, log_epoch=log_epoch) > log_epoch
+
+
+def test_a_late_machine_joins_the_running_epoch_of_its_checkpoint(tmp_path):
+    epoch = restore(tmp_path / "first", ["n1"])
+    assert restore(tmp_path / "late", ["n3"], log_epoch=epoch, running=[epoch]) == epoch
+
+
+def test_only_nodes_that_can_issue_in_another_epoch_prevent_a_restore():
+    alone = RunningNode(0, MEMBERS, has_leader=False)
+    refuse_old_majority({"n1": alone, "n4": alone, "n2": alone._replace(epoch=3)}, 7)
+    refuse_old_majority(dict.fromkeys(MEMBERS, RunningNode(7, MEMBERS, has_leader=True)), 7)
+    for nodes in ({"n1": alone, "n2": alone}, {"n1": alone._replace(has_leader=True)}):
+        with pytest.raises(BadInputError, match="still serves"):
+            refuse_old_majority(nodes, 7)
 
 
 def test_only_a_removal_outlasts_a_restore():
@@ -161,3 +186,43 @@ def test_one_node_of_a_higher_epoch_does_not_stop_a_restored_majority(tmp_path):
         made.start()
         until(lambda: "n3 was restored without the leader" in made.run("status").output, "n1 or n2 leads")
         issue(made, "after")
+
+
+@pytest.mark.slow
+@pytest.mark.real_time
+@pytest.mark.smoke
+def test_a_majority_that_the_restore_missed_gets_nothing_anchored(tmp_path):
+    with cluster(tmp_path / "old", "--nodes", 1) as old:
+        issue(old, "first")
+        assert old.run("checkpoint", tmp_path / "backup").code == 0
+        new = RealCluster(shutil.copytree(old.folder, tmp_path / "new", ignore=shutil.ignore_patterns("data", "log", "lock")))
+        refused = new.run("restore", tmp_path / "backup")
+        assert (refused.code, "(n1 answered)" in refused.complaint) == (3, True), refused
+        assert not (new.folder / "n1" / "data").exists()
+        old.kill("n1")
+        assert new.run("restore", tmp_path / "backup").code == 0
+        with socket.create_server(("127.0.0.1", 0)) as probe:
+            address = f"n1=127.0.0.1:{probe.getsockname()[1]}"
+        assert new.run("address", address).code == 0
+        try:
+            old.kill("log")
+            old_address = old.run("address", "--json").json["addresses"]["n1"]
+            (old.folder / "log").rename(new.folder / "log")
+            assert new.run("address", address).code == 0
+            new.start()
+            issue(new, "second")
+            assert new.run("verify", "first", "second").code == 0
+            new.end()
+            new.start("log")  # It has only its disk to remember the epoch, and cannot reach the old node.
+            old.start()
+            assert old.run("issue", "--issuer", "court", "--subject", "other", "--request", "second").code == 0
+            until(lambda: "refused member=n1 epoch=0" in new.output("log"), "the log refuses the submission")
+            assert old.run("verify", "second", "--timeout", 1).code == 2
+            assert len(fetch_leaves(Client(Namespace(cluster=new.folder, key=None, timeout=10.0)))) == 2
+
+            new.kill("log")
+            assert new.run("address", f"n1={old_address}").code == 0
+            new.start("log")
+            until(lambda: "n1 is in mode outdated" in old.run("status").output, "the log stops the old node")
+        finally:
+            new.end()

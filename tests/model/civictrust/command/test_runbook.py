@@ -247,24 +247,18 @@ def test_restore(running, tmp_path):
     assert running.run("keys", "revoke", "herald", "--since", "1h").code == 0
     assert running.run("keys", "register", "herald").code == 0
     assert running.run("keys", "revoke", "herald-2", "--since", "1h").code == 0
-    seen = []
 
     class Watched(Operator):
         def look(self, command: str, said: str) -> None:
             if command.startswith("civictrust restore"):
-                seen.extend(re.findall(r"civictrust keys revoke (\S+) --since", said))
+                assert "again before the nodes serve: herald, herald-2" in said
                 assert "the checkpoint does not know the revoked key herald-2" in said
             if command.startswith("civictrust serve n3"):
-                lost = "the revocation of herald is lost; repeat it: civictrust keys revoke herald --since"
-                until(lambda: lost in "\n".join(running.status()["problems"]), "status misses the revocation")
-                assert "the revocation of herald-2 is lost" in "\n".join(running.status()["problems"])
-                assert "a revoked key" in running.run("keys", "rotate", "herald", "--id", "herald-2").complaint
-            if command.startswith("civictrust keys revoke"):
-                assert "herald-2 is revoked" in running.run("keys", "revoke", "herald-2", "--since", "1h").output
+                assert verdicts(running, "herald") == {"signed after the theft": "SUSPECT"}
+                assert "is revoked" in running.run("issue", "--issuer", "herald", "--subject", "x").complaint
 
-    words = {"NODE": "n1 n2 n3", "FILE": str(file), "KEY": "herald", "ISSUER": "herald", "TIME": "1h", "REQUEST": "restored"}
+    words = {"NODE": "n1 n2 n3", "FILE": str(file), "ISSUER": "herald", "REQUEST": "restored"}
     Watched(running, tmp_path, **words).follow("RESTORE")
-    assert seen == ["herald", "herald-2"]
     elsewhere = tmp_path / "another operator"
     elsewhere.mkdir()
     for name in ("cluster.json", "operator.key"):
