@@ -1,4 +1,4 @@
-"""Measure whether the story of a failure shows the last faulty call, for 20 bugs that are planted in `protocols/`.
+"""Measure whether the story of a failure shows the last faulty call, for 20 bugs that are planted in `systems/protocols/`.
 
     python -m benchmarks.search.stories [--keep FOLDER] [--seconds 8] [PROTOCOL[:MUTANT] ...]
 
