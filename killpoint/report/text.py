@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import groupby
-from types import MappingProxyType
 from typing import NamedTuple
 
 from ..properties._support.phrases import join_first
@@ -69,7 +68,6 @@ __all__ = [
     "describe_action_effects",
     "explain_process_names",
     "failing_lines",
-    "failure_lines",
     "list_decisive_reads",
     "list_run_rows",
     "noise_text",
@@ -79,7 +77,6 @@ __all__ = [
     "override_text",
     "read_back_text",
     "run_lines",
-    "schedule_lines",
     "settings_text",
     "sites_text",
     "state_lines",
@@ -100,7 +97,6 @@ _SITES = 2
 """The most lines that are named for one killed host."""
 _OUTPUT, _OUTPUT_ROWS = 30, 4
 """The most log lines in a failure report, and the most rows of one that has line breaks."""
-_NONE: Mapping[int, str] = MappingProxyType({})
 _SHAPES = {
     "isolate": "partition {} from all other hosts of the system",
     "inbound": "partition {}, dropping messages to it",
@@ -183,11 +179,6 @@ def verdict_summary_lines(record: Record) -> list[str]:
         # The first violation stops a run, so the other properties' reasons add nothing.
         lines += [f"Undecided: {', '.join(unknown)}.  The violation ended the run."]
     return lines
-
-
-def failure_lines(record: Record) -> list[str]:
-    """Return the report of a failed run: the invalid verdicts, then the schedule with the effect of each action."""
-    return [*failing_lines(record), f"Schedule ({conditions_text(record)}):", *run_lines(record)]
 
 
 def output_lines(record: Record) -> list[str]:
@@ -283,23 +274,6 @@ def read_back_text(read: Operation, schedule: Schedule) -> str:
     if isinstance(read.argument, tuple) and len(read.argument) > 1 and not takes_one:
         values = read.argument
     return clean(" ".join([read.process.partition(".")[0], read.function, *(value_text(value, 40) for value in values)]), 100)
-
-
-def schedule_lines(
-    schedule: Schedule,
-    strikes: Sequence[Strike] = (),
-    *,
-    others: Mapping[int, str] = _NONE,
-    calmed: float | None = None,
-    reads: Iterable[Operation] = (),
-    servers: Collection[str] = (),
-) -> list[str]:
-    """Return one line per action and override, in time order, with the effect of each action.
-
-    `others` maps the position of an action to an effect that is not in `strikes` (see `describe_action_effects`).  `calmed` is the time at
-    which all faults were ended (see `Record`).  `reads` are the reads of the read-back to show.  `servers` is as for `override_text`.
-    """
-    return indent_lines(columns([row.cells for row in _list_rows(schedule, strikes, others, calmed, reads, servers)]))
 
 
 def _list_rows(

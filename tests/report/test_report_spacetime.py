@@ -13,6 +13,7 @@ from pathlib import Path
 import msgspec
 import pytest
 from report_records import raft_record
+from schedule_texts import schedule_lines
 
 from killpoint import report
 from killpoint.properties.history import Complete, History, Invoke, Outcome, Value
@@ -21,7 +22,7 @@ from killpoint.report.diagrams import spacetime
 from killpoint.report.diagrams.spacetime import MissingTraceError, spacetime_fragment, spacetime_html
 from killpoint.report.diagrams.spacetime_data import SpacetimeTable
 from killpoint.report.formatting import value_text
-from killpoint.report.text import run_lines, schedule_lines
+from killpoint.report.text import run_lines
 from killpoint.sim.record import Record, Statistics
 from killpoint.sim.recording.trace import TraceEvent
 from killpoint.sim.schedule import Call, Schedule

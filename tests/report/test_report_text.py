@@ -3,6 +3,7 @@
 import pytest
 import trio
 from report_records import raft_record
+from schedule_texts import schedule_lines
 
 from killpoint.properties.history import Complete, History, Invoke, Outcome
 from killpoint.properties.verdict import Evidence, Status, Verdict
@@ -85,12 +86,12 @@ def test_the_three_verdicts(status: Status, line: str) -> None:
 
 def test_a_schedule_shows_every_digit_of_a_time_that_a_failure_may_depend_on() -> None:
     calls = tuple(Call(at, "c1", "read") for at in (0.3, 0.3002, 10.000001))
-    lines = text.schedule_lines(SCHEDULE.replace(actions=calls, overrides=()))
+    lines = schedule_lines(SCHEDULE.replace(actions=calls, overrides=()))
     assert [line.split()[0] for line in lines] == ["0.300", "0.3002", "10.000001"]
 
 
 def test_a_schedule_shows_the_effect_of_every_fault_and_override() -> None:
-    assert text.schedule_lines(SCHEDULE, STRIKES) == [
+    assert schedule_lines(SCHEDULE, STRIKES) == [
         "    0.100 s  c1 write 3",
         "    0.204 s  drop n1 -> n2",
         ("    0.250 s  partition leader from all other hosts of the system  for 1.0 s                   injected on n1, phase idle"),
@@ -162,12 +163,10 @@ def test_partition_descriptions_are_true_for_any_number_of_hosts(shape: str, siz
         assert len(hears["n2"]) == size
 
 
-def test_a_failure_ends_with_the_schedule_that_makes_it() -> None:
+def test_a_failure_lists_only_the_invalid_verdicts() -> None:
     verdicts = (Verdict("A", Status.VALID, ""), Verdict("B", Status.INVALID, "bad"), Verdict("C", Status.UNKNOWN, ""))
     record = Record(SCHEDULE, "ab", 2.0, HISTORY, verdicts, STRIKES, Statistics())
-    lines = text.failure_lines(record)
-    assert lines[:2] == ["B fails: bad.", "Schedule (no random delays; seed 20261):"]
-    assert lines[2:] == text.schedule_lines(SCHEDULE, STRIKES)
+    assert text.failing_lines(record) == ["B fails: bad."]
 
 
 def test_changed_settings_are_shown_with_the_schedule() -> None:
@@ -292,7 +291,7 @@ def test_a_delayed_fault_shows_its_injection_time() -> None:
     waiting = Inject(at=0.1, fault=Kill(target="any"), boundary=Boundary("any", "send", 2))
     schedule = Schedule("x", 1, (waiting, Inject(at=0.1, fault=Kill(target="n2"))))
     strikes = (Strike(0, "kill", "struck", 0.25, 7, hosts=("n1",)), Strike(1, "kill", "struck", 0.1, 3, hosts=("n2",)))
-    first, second = text.schedule_lines(schedule, strikes)
+    first, second = schedule_lines(schedule, strikes)
     assert first.endswith("injected on n1 at 0.250 s")
     assert second.endswith("injected on n2")
 
@@ -306,7 +305,7 @@ def test_at_most_three_recipients_of_a_call_are_named() -> None:
 
 def test_a_schedule_shows_the_longest_transaction_whole():
     transaction = tuple(("append", f"k{number}", number) for number in range(1000, 1010))
-    (line,) = text.schedule_lines(Schedule("s", 0, (Call(0.0, "c1", "txn", {"transaction": transaction}),)))
+    (line,) = schedule_lines(Schedule("s", 0, (Call(0.0, "c1", "txn", {"transaction": transaction}),)))
     assert line.endswith(f"c1 txn {transaction}")
 
 

@@ -3,12 +3,13 @@
 import struct
 
 import pytest
+from schedule_texts import schedule_lines
 from wire_traces import NONE, ONE, SYNC, Wire, command, done, error, hold_lock, pack
 
 from killpoint.report.failures.statements import statement_report_html, statement_report_lines
 from killpoint.report.formatting import event_text, kept_text
 from killpoint.report.messages import arrows
-from killpoint.report.text import override_text, schedule_lines
+from killpoint.report.text import override_text
 from killpoint.report.wire import label_server_traffic
 from killpoint.sim.schedule import DiskNoise, Schedule
 
