@@ -10,7 +10,7 @@ from civictrust_restore import DATA, Restored, restore_if_replaced
 
 from killpoint import Host, app
 
-UNFENCED_LOG = app("civictrust_faulty_log.py", env=ENV)
+UNFENCED_LOG = app("killpoint.model.civictrust.command.planted_log:main", args=["serve", "/node"], env=ENV)
 
 
 def plant(bug: str) -> dict:
