@@ -24,8 +24,8 @@ from .properties.isolation import Isolation, explained
 from .properties.isolation import analyse as analyse_transactions
 from .properties.linearizability.checker import Linearizable
 from .properties.linearizability.linearizations import orders_of
+from .properties.models.attempts import mark_all_rejections
 from .properties.models.independent import Independent
-from .properties.refusals import refused
 from .properties.specification import Specification, SpecificationError
 from .properties.verdict import Status, Verdict
 from .properties.workloads import Workload
@@ -117,7 +117,7 @@ def draw(
     if isinstance(model, Workload):
         return Picture.of(Examined(model._kp_learn_recovery(history).judge(operations), history, operations), title)
     if not isinstance(model, Linearizable | Isolation):
-        specification, operations = as_meant(model, refused(operations, returns=getattr(model, "cas_returns", "")), keys=history.keyed)
+        specification, operations = as_meant(model, mark_all_rejections(model, operations), keys=history.keyed)
         model = Linearizable(specification)
     prop = model
     checked = [one for one in operations if prop.functions is None or one.function in prop.functions]

@@ -252,6 +252,10 @@ def equal_with_types(one: Any, other: Any) -> bool:
     return type(one) is type(other) and one == other
 
 
+FINAL_READ = "final-read"
+"""The kind of the incident that stands for Maelstrom's `:final? true`.  Its detail `operation` is the id of the read."""
+
+
 class HistoryError(ValueError):
     """A history is malformed.  The message names the problem, the operation and, if known, its place in the file."""
 

@@ -1,7 +1,8 @@
 """Recognize rejected attempts that a recorded history marks as `ok`.
 
-A compare-and-set (cas) whose comparison failed had no effect, and neither did an attempt to acquire a held lock.  They are failures, but a
-checker that looks only at outcomes would treat them as successes.
+A compare-and-set (cas) whose comparison failed had no effect, and neither did an attempt to acquire a held lock.  A checker that looks only
+at outcomes would treat them as successes, so they become failures with the error `REJECTED`.  Unlike other failures, they have observed
+the state: a free lock or a matching value cannot reject them.
 
 For a lock, a result of false means rejection.  A cas can follow several conventions (`RETURNS`), and one result may fit more than one:
 `cas(5, 0) -> 0` can mean "no rows changed" or "the new value is 0".  So the convention is inferred from all cas results in the history.  If
@@ -19,10 +20,13 @@ from msgspec.structs import replace
 from .history import Complete, Event, History, Operation, Outcome, Value, equal_with_types
 from .specification import SpecificationError
 
-__all__ = ["RETURNS", "doubt_about", "refused", "with_refusals"]
+__all__ = ["ATTEMPTS", "REJECTED", "RETURNS", "doubt_about", "refused", "reject_if_false", "with_refusals"]
 
 ATTEMPTS = frozenset({"acquire", "cas", "release", "renew"})
 """Functions that can be rejected.  For these, `ok` should mean that the attempt succeeded."""
+
+REJECTED = "its result says that it was rejected"
+"""The error of an attempt that ended `ok` without an effect."""
 
 RETURNS = {
     "changed": "whether it changed anything, or how many rows: false or 0 if it was refused",
@@ -42,7 +46,31 @@ def refused(operations: Sequence[Operation], attempts: AbstractSet[str] = ATTEMP
     found = _rejected_ids(operations, attempts, returns)
     if not found:
         return operations
-    return [replace(one, outcome=Outcome.FAIL, result=None) if one.id in found else one for one in operations]
+    return [_reject(one) if one.id in found else one for one in operations]
+
+
+def reject_if_false(operation: Operation, returns: str = "") -> Operation:
+    """Return an attempt as a failure if its own result shows a rejection.  A monitor cannot infer the convention from later results."""
+    if operation.function not in ATTEMPTS or not _has_answer(operation):
+        return operation
+    if operation.function != "cas":
+        return _reject(operation) if _unkeyed_result(operation) is False else operation
+    swap = _parse_swap(operation)
+    if returns:
+        return _reject(operation) if _find_rejected([swap], returns) else operation
+    is_rejected = swap.result is False and swap.old is not False and swap.new is not False  # it could be the old or the new value
+    return _reject(operation) if is_rejected else operation
+
+
+def _reject(operation: Operation) -> Operation:
+    return replace(operation, outcome=Outcome.FAIL, error=REJECTED)
+
+
+def _has_answer(one: Operation) -> bool:
+    """Return True if an operation succeeded with a result other than an echo of its argument, which may contain false."""
+    if one.result is None or not one.ok or equal_with_types(one.result, one.argument):
+        return False
+    return not (one.function == "cas" and _has_key(one.argument) and equal_with_types(one.result, one.argument[1]))
 
 
 def with_refusals(history: History) -> tuple[History, int]:
@@ -79,11 +107,11 @@ def _rejected_ids(operations: Sequence[Operation], attempts: AbstractSet[str], r
     """Return the ids of the rejected attempts."""
     found, swaps = set(), []
     for one in operations:
-        if one.function not in attempts or one.result is None or not one.ok or equal_with_types(one.result, one.argument):
-            continue  # a result that echoes the argument is not a rejection, even if it contains false
-        if one.function == "cas" and not (_has_key(one.argument) and equal_with_types(one.result, one.argument[1])):
+        if one.function not in attempts or not _has_answer(one):
+            continue
+        if one.function == "cas":
             swaps.append(_parse_swap(one))
-        elif one.function != "cas" and _unkeyed_result(one) is False:
+        elif _unkeyed_result(one) is False:
             found.add(one.id)
     if swaps:
         found |= _find_rejected(swaps, returns) if returns else _infer_rejected(swaps, operations)

@@ -16,7 +16,7 @@ from .._support.time_format import format_intervals
 from ..history import Operation, Outcome, Value, render
 from ..linearizability.explanation import align_columns
 from ..models.independent import Independent
-from ..models.kv import KeyValue
+from ..models.kv import KeyValue, settle_absence
 from ..models.registers import CasRegister, Register
 from ..models.user_model import guard_specification
 from ..specification import Specification, SpecificationError, UnknownFunctionError, overridden
@@ -83,6 +83,8 @@ def extract_accesses(specification: Specification, operations: Iterable[Operatio
     kind = next((kind for kind in (KeyValue, Register, CasRegister) if isinstance(each, kind)), None)
     if kind is None or overridden(type(each), kind) - {"initial", "partition"}:
         raise SpecificationError(f"{model} needs a register model (register, cas-register or kv), not {specification.name}")
+    operations = [*operations]
+    each = settle_absence(each, operations)
     read, write = ("get", "put") if kind is KeyValue else ("read", "write")
     initial = guard_specification(each).initial
     found = []

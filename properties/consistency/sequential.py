@@ -23,15 +23,16 @@ exponential in the number of processes at worst.
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from .._support.interruption import CheckScope, keep_violation
 from ..batch_monitor import BatchMonitor
 from ..history import Operation
 from ..linearizability.checker import analyse, parts_of
 from ..linearizability.search_progress import suggest_search_hints
+from ..models.attempts import mark_rejections
 from ..models.independent import Independent
-from ..models.kv import KeyValue
+from ..models.kv import KeyValue, settle_absence
 from ..models.registers import CasRegister, Register
 from ..models.revealing import find_revealing
 from ..models.user_model import guard_specification
@@ -98,6 +99,9 @@ class SequentiallyConsistent:
             SpecificationError: The specification does not define an operation.
         """
         chosen = [one for one in operations if self.functions is None or one.function in self.functions]
+        chosen = [*mark_rejections(self.specification, chosen)]
+        if (settled := settle_absence(self.specification, chosen)) is not self.specification:
+            return replace(self, specification=settled).judge(chosen, expired)
         parts = parts_of(self.specification, chosen)
         unknown: Verdict | None = None
         how: dict[str, None] = {}

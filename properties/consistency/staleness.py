@@ -21,7 +21,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Callable, Hashable, Iterable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 import msgspec
 
@@ -31,7 +31,9 @@ from ..history import Operation, Value
 from ..linearizability.checker import DEFAULT_BUDGET, LinearizabilityAnalysis, analyse
 from ..linearizability.explanation import explain
 from ..linearizability.specialized.result import returned
+from ..models.attempts import mark_rejections
 from ..models.independent import Independent
+from ..models.kv import settle_absence
 from ..models.registers import Register
 from ..models.revealing import find_revealing
 from ..models.user_model import guard_specification
@@ -98,6 +100,9 @@ class BoundedStaleness:
             SpecificationError: The specification does not define an operation, or does not identify its reads.
         """
         chosen = [one for one in operations if self.functions is None or one.function in self.functions]
+        chosen = [*mark_rejections(self.specification, chosen)]
+        if (settled := settle_absence(self.specification, chosen)) is not self.specification:
+            return replace(self, specification=settled).judge(chosen, expired)
         if self.seconds and len(chosen) > 1 and not any(one.invoked_at or one.completed_at for one in chosen):
             why = "the history has no times (all are 0), so the staleness of reads cannot be measured"
             return Verdict(self.name, Status.UNKNOWN, why)

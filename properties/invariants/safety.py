@@ -10,9 +10,10 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable, Sequence
+from copy import copy
 from dataclasses import dataclass
-from typing import ClassVar
+from typing import ClassVar, Self
 
 from .._support.differences import describe_difference, list_differing
 from .._support.phrases import join_first, join_with_and
@@ -261,9 +262,8 @@ class Converges:
     """At the end of the run, all live hosts report the same value, as in `Converges("state_hash")`.
 
     The check compares the last value that each live host observed in its current incarnation.  A host that has not reported again since its
-    restart disagrees with the hosts that have.  A host that never observed `key` is not compared, because many systems report only changes.
-    The verdict's reason lists such hosts if they resemble the others.  To include a host, have it report its state at startup.  The verdict
-    is `unknown` if the run never reached its recovery phase.
+    restart disagrees with the hosts that have.  So does a host that has never reported, if another host with the same program has.  Hosts
+    with other programs are not compared until they report.  The verdict is `unknown` if the run never reached its recovery phase.
 
     Cost: one dictionary entry per host and observation name.  The evidence's kind is `diverged`, and its hosts are the minority.
 
@@ -275,6 +275,8 @@ class Converges:
     key: str
     settled: Callable[[Value], Value] | None = None
     judges_final_state: ClassVar[bool] = True
+    _kp_groups: ClassVar[Sequence[Sequence[str]]] = ()
+    _kp_spares: ClassVar[Collection[str]] = ()
 
     @property
     def name(self) -> str:
@@ -284,6 +286,13 @@ class Converges:
     def start(self) -> Monitor:
         """Return a monitor for one run."""
         return _ConvergenceMonitor(self)
+
+    def _kp_bind_replicas(self, groups: Sequence[Sequence[str]], spares: Collection[str]) -> Self:
+        """Return a copy that knows the groups of hosts with one program, and the hosts that do not run until they are added."""
+        bound = copy(self)
+        object.__setattr__(bound, "_kp_groups", groups)
+        object.__setattr__(bound, "_kp_spares", spares)
+        return bound
 
 
 DEATHS = frozenset({"kill", "power-loss", "exit", "crash"})
@@ -296,6 +305,7 @@ class _ConvergenceMonitor:
         self._property = prop
         self._calm = False
         self._dead: set[str] = set()
+        self._absent = set(prop._kp_spares)
         self._last: dict[str, Observe | None] = {}
         self._keys: dict[str, set[str]] = {}
         """The observation names that each host has used."""
@@ -317,6 +327,10 @@ class _ConvergenceMonitor:
                     self._last[event.host] = None
             elif event.host is not None and event.kind in ("start", "restart"):
                 self._dead.discard(event.host)
+            elif event.host is not None and event.kind == "add":
+                self._absent.discard(event.host)
+            elif event.host is not None and event.kind == "remove":
+                self._absent.add(event.host)
         return None
 
     def finish(self) -> Verdict:
@@ -324,13 +338,14 @@ class _ConvergenceMonitor:
         if not self._calm:
             return Verdict(name, Status.UNKNOWN, NEVER_CALM)
         live = {host: last for host, last in self._last.items() if host not in self._dead}
+        live |= dict.fromkeys(self._list_silent_replicas())
         values = {host: (last is not None, self._value(last)) for host, last in live.items()}
         if len(set(values.values())) <= 1:
             few = "1 live host" if live else "no live hosts"
             reason = f"{len(live)} live hosts agree on {key}" if len(live) > 1 else f"nothing to compare: {few}"
             if len(live) > 1 and not any(live.values()):
                 reason = f"nothing to compare: {', '.join(live)} have not reported {key} since they were restarted"
-            silent = self._silent_peers(live)
+            silent = [host for host in self._silent_peers([each for each in live if each in self._last]) if host not in live]
             never = f"; {', '.join(silent)} never reported it" if silent else ""
             return Verdict(name, Status.VALID, f"{reason}{never}")
         parties: dict[Value, list[str]] = {}
@@ -353,7 +368,9 @@ class _ConvergenceMonitor:
     def _describe_party(self, hosts: list[str], usual: Observe | None) -> str:
         """Return one line for hosts that agree.  A long value is shown as its difference from the `usual` one."""
         names = join_first(hosts, _NAMED)
-        reports = [last for host in hosts if (last := self._last[host]) is not None]
+        reports = [last for host in hosts if (last := self._last.get(host)) is not None]
+        if not reports and not any(host in self._last for host in hosts):
+            return f"{names}: never reported, unlike other hosts with the same program"
         if not reports:
             return f"{names}: nothing since {'it was' if len(hosts) == 1 else 'they were'} restarted"
         value = self._value(reports[0])
@@ -366,6 +383,11 @@ class _ConvergenceMonitor:
         reported = sum(last is not None for last in self._last.values())
         need = Need.for_observation(self._property.key, met=bool(self._last))
         return Judged(reported if self._calm and reported > 1 else 0, "final value", (need,))
+
+    def _list_silent_replicas(self) -> list[str]:
+        """Return the live hosts that never observed the key, although a host with the same program did."""
+        replicas = (host for group in self._property._kp_groups if any(host in self._last for host in group) for host in group)
+        return [host for host in replicas if host not in self._last and host not in self._dead and host not in self._absent]
 
     def _silent_peers(self, reporters: Iterable[str]) -> tuple[str, ...]:
         """Return the live hosts that never observed the key, but look like peers: all their observation names are common to `reporters`."""

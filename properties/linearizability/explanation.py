@@ -15,6 +15,7 @@ from ..history import Operation, Outcome, call_text, is_refusal, render
 from ..models.counter import Counter
 from ..models.queues import Container, FifoQueue, PriorityQueue, Stack
 from ..models.unordered_queue import UnorderedQueue
+from ..refusals import REJECTED
 from ..specification import Impossible, Refusal, Specification, SpecificationError, call_of, unknown_of
 from .search import PartialLinearization
 from .specialized.register import INVOKED_LATER, NEVER_WRITTEN
@@ -127,6 +128,8 @@ def _has_result(operation: Operation) -> bool:
 def _format_reason(stuck: Operation, result_filter: _ResultFilter) -> str:
     if is_refusal(stuck):
         return f"{_with_article(stuck.function)} was refused with {stuck.result}, and no order of the operations explains it"
+    if stuck.error == REJECTED:
+        return f"{_with_article(stuck.function)} was rejected ({render(stuck.result)}), and no order of the operations explains it"
     if stuck.outcome is Outcome.FAIL:
         return f"{_with_article(stuck.function)} failed, and no order of the operations explains it"
     if not result_filter.should_show(stuck):
@@ -242,6 +245,8 @@ def _format_locations(operations: Sequence[Operation], places: Places | None) ->
 def _format_outcome(operation: Operation, result_filter: _ResultFilter) -> str:
     if is_refusal(operation):
         return f"raises {operation.result}"
+    if operation.error == REJECTED:
+        return f"-> {render(operation.result)}"
     if operation.outcome is not Outcome.OK:
         return "unknown" if operation.outcome is Outcome.INFO else "fail"
     return f"-> {render(operation.result)}" if result_filter.should_show(operation) else "ok"

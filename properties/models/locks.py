@@ -3,7 +3,8 @@
 A specification does not see an operation's process, so `acquire` and `release` take the client as their argument.  A recorded history can
 give the client as the argument, as `:client` in a map, or not at all.  In the last case, `killpoint check` fills in the process name.
 
-A client whose operation ended `info` may hold the lock forever.  An `acquire` that found the lock held must be recorded as `fail`.
+A client whose operation ended `info` may hold the lock forever.  A call that ends `ok` with the result false was rejected, and
+must have been impossible at some moment.  A call that ends `fail` is dropped.
 
 Leases expire by the clock, and linearizability considers only the order of events.  `properties/workloads/leases.py` checks leases by their
 times.
@@ -17,8 +18,9 @@ from itertools import count
 
 import msgspec
 
-from ..history import Operation, Value, clients_of
+from ..history import FAIL, Operation, Value, clients_of
 from ..specification import Call, Refusal, Specification, SpecificationError, State, UnknownFunctionError
+from .attempts import Lock
 
 __all__ = ["FencedMutex", "OwnedMutex", "ReentrantMutex", "fill_in_lock_clients"]
 
@@ -26,7 +28,7 @@ NOBODY = None
 
 
 @dataclass(frozen=True)
-class OwnedMutex(Specification):
+class OwnedMutex(Lock):
     """A lock that only its holder may release: `acquire(client)` and `release(client)`.
 
     The lock starts free.  The state is the holder, or None.
@@ -39,6 +41,8 @@ class OwnedMutex(Specification):
 
     def step(self, state: State, call: Call) -> State | Refusal:
         """Acquire a free lock, or release the caller's own.  Any other call is refused, or is a no-op if its outcome is unknown."""
+        if call.outcome is FAIL:
+            return self._kp_step_rejected(state, call)
         client = _extract_client(self, call)
         if call.function == "acquire":
             if state is NOBODY or not call.known:
@@ -50,13 +54,15 @@ class OwnedMutex(Specification):
 
     def may_enable(self, state: State, call: Call, other: Call) -> bool:
         """Return True if `other` is the holder's release and `call` an acquire, or if `other` acquires for the client that `call` releases."""
+        if call.outcome is FAIL:
+            return True
         if call.function == "acquire":
             return other.function == "release" and _extract_client(self, other) == state
         return other.function == "acquire" and _extract_client(self, other) == _extract_client(self, call)
 
 
 @dataclass(frozen=True)
-class ReentrantMutex(Specification):
+class ReentrantMutex(Lock):
     """A lock that its holder may acquire repeatedly: `acquire(client)` and `release(client)`.
 
     The lock is free again after as many releases as acquires.
@@ -82,6 +88,8 @@ class ReentrantMutex(Specification):
 
     def step(self, state: State, call: Call) -> State | Refusal:
         """Apply an acquire or a release, and update the hold count."""
+        if call.outcome is FAIL:
+            return self._kp_step_rejected(state, call)
         assert isinstance(state, tuple)
         holder, times = state
         client = _extract_client(self, call)
@@ -99,6 +107,8 @@ class ReentrantMutex(Specification):
 
     def may_enable(self, state: State, call: Call, other: Call) -> bool:
         """Return True if `other` is the holder's release and `call` an acquire, or if `other` acquires for the client that `call` releases."""
+        if call.outcome is FAIL:
+            return True
         assert isinstance(state, tuple)
         if call.function == "acquire":
             return other.function == "release" and _extract_client(self, other) == state[0]
@@ -106,7 +116,7 @@ class ReentrantMutex(Specification):
 
 
 @dataclass(frozen=True)
-class FencedMutex(Specification):
+class FencedMutex(Lock):
     """A lock with increasing fencing tokens: `acquire(client) -> token` and `release(client)`.
 
     Each new holder gets a token greater than all earlier ones.  The result is a number, or a map with a `:fence` field.  Any other result
@@ -133,6 +143,8 @@ class FencedMutex(Specification):
 
     def step(self, state: State, call: Call) -> State | Refusal:
         """Apply an acquire or a release, and check that tokens increase."""
+        if call.outcome is FAIL:
+            return self._kp_step_rejected(state, call)
         assert isinstance(state, tuple)
         holder, times, known, last = state
         client, token = _extract_client(self, call), _extract_token(call)
@@ -154,6 +166,8 @@ class FencedMutex(Specification):
 
     def may_enable(self, state: State, call: Call, other: Call) -> bool:
         """Apply the rule of `ReentrantMutex.may_enable`, except that nothing enables an acquire whose token is already too low."""
+        if call.outcome is FAIL:
+            return True
         assert isinstance(state, tuple)
         holder, _times, known, last = state
         if call.function == "acquire":

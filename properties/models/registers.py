@@ -14,6 +14,7 @@ from typing import Any
 from ..history import FAIL, INFO, OK, Operation, Outcome, Value, render
 from ..refusals import RETURNS
 from ..specification import ArgumentError, Call, Refusal, Specification, SpecificationError, State, UnknownFunctionError
+from .attempts import AttemptModel
 
 __all__ = ["CasRegister", "MultiRegister", "Register"]
 
@@ -68,15 +69,17 @@ class Register(Specification):
 
 
 @dataclass(frozen=True)
-class CasRegister(Specification):
+class CasRegister(AttemptModel):
     """A compare-and-set register: `write(value)`, `read() -> value` and `cas((expected, new))`, which is `ok` if it replaced the value.
+
+    A cas that returns false was rejected, so the register did not hold the expected value at that moment.
 
     Attributes:
         initial_value: The value before the first write.
-        failed_cas_observes: If False, a failed cas is dropped, as in Knossos.  This never rejects a correct history.  If
-            True, the register did not hold the expected value at that moment, as in Porcupine's etcd model.  This finds more violations,
-            but is sound only if `fail` always means a failed comparison.  A failed cas with an error, such as "not leader", is dropped in
-            both cases.
+        failed_cas_observes: If False, a cas that ends `fail` is dropped, as in Knossos.  This never rejects a correct
+            history.  If True, the register did not hold the expected value at that moment, as in Porcupine's etcd model.  This finds
+            more violations, but is sound only if `fail` always means a failed comparison.  A failed cas with an error, such as
+            "not leader", is dropped in both cases.
         cas_returns: The meaning of a cas result, for recorded histories in which a rejected cas also ends `ok`: `changed`, `old`, `new` or
             `nothing`.  By default it is inferred from the results.
     """
@@ -130,7 +133,9 @@ class CasRegister(Specification):
         return _make_unread_value_reducer(seen | {_second_last_item(call.argument) for call in calls if call.function == "cas"})
 
     def evidence_of_failure(self, operation: Operation) -> bool:
-        """Return True for a cas that failed without an error, if `failed_cas_observes` is set."""
+        """Return True for a cas that returned false, or that failed without an error if `failed_cas_observes` is set."""
+        if super().evidence_of_failure(operation):
+            return True
         return self.failed_cas_observes and operation.function == "cas" and operation.error is None
 
     def pure(self, call: Call) -> bool:

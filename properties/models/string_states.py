@@ -19,7 +19,7 @@ from typing import NamedTuple, Protocol, TypeAlias
 from ..history import Value
 from ..specification import Call, Refusal, Specification, State
 
-__all__ = ["Prefixes"]
+__all__ = ["Prefixes", "is_missed_delete"]
 
 REFUSED = Refusal("the key holds another value")
 
@@ -79,7 +79,7 @@ class Prefixes(Specification):
                 return state
             return REFUSED
         if call.function == "delete":
-            return state if call.result is False else self.initial
+            return REFUSED if is_missed_delete(call) and state != self.initial else self.initial
         assert isinstance(call.argument, tuple)
         text: Value = call.argument[1]
         if call.function == "put":
@@ -108,8 +108,8 @@ class Prefixes(Specification):
         return self._last[at] >= state.length
 
     def pure(self, call: Call) -> bool:
-        """Return True for gets."""
-        return call.function == "get"
+        """Return True for gets, and for deletes that found no key."""
+        return call.function == "get" or is_missed_delete(call)
 
     def _encode_state(self, value: Value) -> CompactState:
         if not isinstance(value, str):
@@ -137,6 +137,11 @@ class Prefixes(Specification):
         while number and self._shared[number - 1] >= length:
             number -= 1
         return number
+
+
+def is_missed_delete(call: Call) -> bool:
+    """Return True for a delete that has found no key."""
+    return call.function == "delete" and call.result is False and call.known
 
 
 def _drop_prefixes(texts: Iterable[str]) -> list[str]:

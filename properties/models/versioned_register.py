@@ -9,7 +9,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from ..history import Operation, Outcome, Value, render
-from ..specification import ArgumentError, Call, Impossible, Refusal, Specification, SpecificationError, State, UnknownFunctionError
+from ..specification import ArgumentError, Call, Impossible, Refusal, SpecificationError, State, UnknownFunctionError
+from .attempts import AttemptModel
 
 __all__ = ["VersionedRegister"]
 
@@ -17,11 +18,11 @@ NOTHING = (0, None)
 
 
 @dataclass(frozen=True)
-class VersionedRegister(Specification):
+class VersionedRegister(AttemptModel):
     """A register with version numbers: `write(value)`, `cas((expected, new))` and `read()` return (version, value).
 
     The first change creates version 1.  Before it, a read returns None or (None, None).  A result without a version, or one that echoes the
-    argument, leaves the version unknown.
+    argument, leaves the version unknown.  A cas that returns false has found another value.
 
     Attributes:
         begins: The initial (version, value).
@@ -52,6 +53,8 @@ class VersionedRegister(Specification):
             if not isinstance(new, tuple) or len(new) != 2:
                 raise ArgumentError(self.name, "cas", "(expected, new)", new)
             expected, new = new
+            if call.outcome is Outcome.FAIL:
+                return Refusal("the register holds {}, so this cas could not fail", value) if value == expected else state
             if value != expected:
                 return Refusal("the register holds {}, and it expects {}", value, expected) if call.known else state
         if returned_version not in (None, version + 1):
@@ -69,8 +72,8 @@ class VersionedRegister(Specification):
         return returned_version is None or state[0] < (returned_version if call.function == "read" else returned_version - 1)
 
     def pure(self, call: Call) -> bool:
-        """Return True for reads."""
-        return call.function == "read"
+        """Return True for reads and rejected compare-and-sets."""
+        return call.function == "read" or call.outcome is Outcome.FAIL
 
     def answer(self, call: Call | Operation) -> tuple[int | None, Value]:
         """Return the (version, value) of a call's result, with None for each unknown part.
@@ -81,7 +84,7 @@ class VersionedRegister(Specification):
         if call.function not in ("read", "write", "cas"):
             raise UnknownFunctionError(self.name, call.function, "read", "write", "cas")
         # some clients echo the argument
-        result = call.result if call.outcome is not Outcome.INFO and call.result != call.argument else None
+        result = call.result if call.outcome is Outcome.OK and call.result != call.argument else None
         if isinstance(result, tuple) and len(result) == 2 and (result[0] is None or type(result[0]) is int):
             return result
         if call.function == "read" and result is not None:

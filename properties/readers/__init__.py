@@ -1,7 +1,7 @@
 """Read recorded histories: Jepsen text logs, EDN, JSON, CSV and Killpoint's JSON Lines, optionally compressed.
 
-`read_history` detects the format from the first 64 kB and then streams the file, so a file in no known format fails early.  Every problem
-with a file is a `ReadError` that names the file and, if possible, the line.
+`read_history` detects the format from the first 64 kB, or a longer first record, and then streams the file, so a file in no known
+format fails early.  Every problem with a file is a `ReadError` that names the file and, if possible, the line.
 
 A reader never guesses: it refuses a file that may lack an operation.  The fast paths leave every unusual record to the general parser.
 """

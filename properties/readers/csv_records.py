@@ -4,7 +4,8 @@
     0,invoke,write,3,10
 
 The field names are the same as in the JSON formats, in any case.  The separator is a comma, semicolon, tab or `|`.
-Lines above the header are skipped.
+Lines above the header are skipped.  Spaces around a cell are dropped, unless they are inside its quotes.  A quote that is not closed, and a
+last row that is cut short, are errors.
 
 Cells have no types, so they are parsed by these rules:
 
@@ -20,11 +21,13 @@ Cells have no types, so they are parsed by these rules:
 from __future__ import annotations
 
 import csv
+import io
 import re
-from collections.abc import Collection, Iterator
-from contextlib import suppress
-from functools import lru_cache
-from itertools import chain, islice
+from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from functools import lru_cache, partial
+from itertools import chain, compress, islice
+from operator import call
 from typing import BinaryIO, NamedTuple
 
 import msgspec
@@ -41,17 +44,24 @@ __all__ = ["CsvHeader", "find_header", "read_table"]
 
 SEPARATORS = ",;\t|"
 LONGEST_LINE = 1 << 24
+LONGEST_HEADER = 1 << 16
+CACHED = 1 << 12
 MOST_ABOVE = 20
 """The number of lines in which to look for the header."""
 
 WORDS = frozenset({"process", "f", "type"})
 """Roles whose cells are always strings."""
 
+NOTHING = frozenset({"", "nil", "null"})
+
 MISSING_WORDS = frozenset({"<nil>", "<na>", "n/a", "na", "nan", "none", "null", "undefined"})
 """Words that may mean a missing value.  Exactly `nil` and `null` are accepted before this set is consulted."""
 
 LONGEST_NUMBER = 1000
 NUMBER = re.compile(r"-?(?:0|[1-9]\d*)(?:\.\d+)?", re.ASCII)
+WHOLE_FLOAT = re.compile(r"-?\d+\.0", re.ASCII)
+PLAIN_TIME = re.compile(r"(?:0|[1-9]\d{0,29})(\.\d{1,30})?", re.ASCII)
+UNDECODED = re.compile("[\udc80-\udcff]")
 DECIMAL = re.compile(r"-?\d{0,30}\.\d{1,30}", re.ASCII)
 SCIENTIFIC = re.compile(r"\d(?:\.(?P<decimals>\d{1,30}))?[eE](?P<exponent>[-+]?\d{1,2})", re.ASCII)
 WITH_COMMA = re.compile(r"[\d.]+,[\d,.]+", re.ASCII)
@@ -67,8 +77,8 @@ class CsvHeader(NamedTuple):
 
 def find_header(head: bytes) -> CsvHeader | None:
     """Return the header in the first lines of a file, or None if the file is not a table of operations."""
-    lines = head.decode(errors="replace").splitlines()
-    for number, line in enumerate(lines[:MOST_ABOVE]):
+    for number, encoded in enumerate(head.splitlines()[:MOST_ABOVE]):
+        line = encoded[:LONGEST_HEADER].decode(errors="replace")
         for separator in SEPARATORS:
             cells = next(csv.reader([line], delimiter=separator, skipinitialspace=True), [])
             names = _lower_standard_names([cell.strip() for cell in cells])
@@ -98,7 +108,9 @@ class CsvTable:
     """An iterator over the rows of a table, as dictionaries.  `first` holds the first row, which is read ahead."""
 
     def __init__(self, file: BinaryIO, header: CsvHeader, path: str) -> None:
-        self._file = file
+        self._file = io.TextIOWrapper(file, "utf-8", "surrogateescape", newline="")
+        self._source: list[str] = []
+        """The lines of the current row."""
         self._header = header
         self._path = path
         self._line = 1
@@ -119,40 +131,76 @@ class CsvTable:
 
     def _read_row(self) -> Iterator[dict[str, object]]:
         above, separator, names = self._header
-        rows = csv.reader(self._read_lines(), delimiter=separator, skipinitialspace=True)
+        parsers = [_make_parser(name) for name in names if name]
+        named = [name for name in names if name]
+        rows = csv.reader(self._read_lines(), delimiter=separator, skipinitialspace=True, strict=True)
         while True:
             begun = rows.line_num + 1
+            self._source.clear()
             try:
                 cells = next(rows, None)
             except csv.Error as error:
-                raise ReadError(f"this is not a valid table row: {error}", self._path, begun) from None
+                raise ReadError(_describe_csv_error(error), self._path, begun) from None
             if cells is None:
                 return
-            if begun <= above + 1 or not any(cell.strip() for cell in cells):
+            texts = [*map(str.strip, cells)]
+            if begun <= above + 1 or not any(texts):
                 continue
             self._line = begun
-            if any(cell.strip() for cell in cells[len(names) :]):
-                raise self.error(f"this row has {len(cells)} cells, but the header has {len(names)} columns: quote cells with separators")
+            if len(cells) != len(names):
+                self._check_width(texts)
+            if texts != cells:
+                source = "".join(self._source)
+                texts = [cell if _is_quoted(cell, source) else text for cell, text in zip(cells, texts, strict=True)]
             try:
-                row = {name: _parse_cell(name, cell.strip()) for name, cell in zip(names, cells, strict=False) if name}
+                row = dict(zip(named, map(call, parsers, compress(texts, names)), strict=False))
             except ValueError as wrong:
                 raise self.error(str(wrong)) from None
             yield row
+
+    def _check_width(self, cells: Sequence[str]) -> None:
+        """Raise `ReadError` for a row with further cells that are not empty, or for a short one in which the file ends."""
+        columns = len(self._header.names)
+        if any(cells[columns:]):
+            raise self.error(f"this row has {len(cells)} cells, but the header has {columns} columns: quote cells with separators")
+        if any(self._header.names[len(cells) :]) and not self._source[-1].endswith(("\n", "\r")):
+            problem = f"the file ends after {len(cells)} of the {columns} cells of this row, so it seems to be truncated"
+            raise self.error(f"{problem}: if the row is whole, end it with a line break")
 
     def _read_lines(self) -> Iterator[str]:
         number = 0
         while line := self._file.readline(LONGEST_LINE):
             number += 1
             if len(line) == LONGEST_LINE:
-                raise ReadError(f"the line is longer than {LONGEST_LINE} bytes", self._path, number)
-            try:
-                text = line.decode()
-            except UnicodeDecodeError:
-                raise ReadError("this is not UTF-8 text", self._path, number) from None
+                raise ReadError(f"the line is longer than {LONGEST_LINE} characters", self._path, number)
+            if not line.isascii() and UNDECODED.search(line):
+                raise ReadError("this is not UTF-8 text", self._path, number)
+            self._source.append(line)
             # Blank out the lines above the header, because they may have unbalanced quotes.
-            yield text if number > self._header.line else "\n"
+            yield line if number > self._header.line else "\n"
 
 
+def _is_quoted(cell: str, source: str) -> bool:
+    """Return True if the text of a row has the cell in quotes, which `csv` does not report.  Spaces inside them belong to the value."""
+    return '"' + cell.replace('"', '""') + '"' in source
+
+
+def _describe_csv_error(error: csv.Error) -> str:
+    advice = "close each quote just before a separator or the end of the row, and double the quotes inside it"
+    return f"a quote in this row is not closed where its cell ends, or the file is truncated ({error}): {advice}"
+
+
+@contextmanager
+def _allow_long_cells() -> Iterator[None]:
+    """Raise the limit of the `csv` module, which the whole process shares, inside the block."""
+    before = csv.field_size_limit(LONGEST_LINE)
+    try:
+        yield
+    finally:
+        csv.field_size_limit(before)
+
+
+@_allow_long_cells()
 def read_table(
     file: BinaryIO, header: CsvHeader, path: str, *, gaps: bool = False, ignored: Collection[str] = (), halt: int | None = None
 ) -> History:
@@ -182,27 +230,46 @@ def _parse_decimal_time(name: str, cell: str) -> float | None:
     return float(cell) if scientific or DECIMAL.fullmatch(cell) else None
 
 
-@lru_cache(1 << 14)
+def _make_parser(name: str) -> Callable[[str], object]:
+    """Return the function that parses the cells of a column.  Times rarely repeat, so a cache would only slow them down."""
+    role = role_of(name)[0]
+    if role in TIMES:
+        return partial(_parse_time, name)
+    return lru_cache(CACHED)(partial(_parse_word, role) if role in WORDS else partial(_parse_cell, name))
+
+
+def _parse_word(role: str, cell: str) -> str | None:
+    cell = cell.strip()
+    if cell in NOTHING:
+        return None
+    if role == "process" and WHOLE_FLOAT.fullmatch(cell):  # a data frame writes process 0 as 0.0
+        return cell.removesuffix(".0")
+    return cell.removeprefix(":")
+
+
+def _parse_time(name: str, cell: str) -> object:
+    if plain := PLAIN_TIME.fullmatch(cell):
+        return float(cell) if plain[1] else int(cell)
+    time = _parse_decimal_time(name, cell.strip())
+    return _parse_cell(name, cell.strip()) if time is None else time
+
+
 def _parse_cell(name: str, cell: str) -> object:
     """Parse a cell of the named column.
 
     Raises:
         ValueError: The cell could be either a string or a missing value.
     """
-    if cell in ("", "nil", "null"):
+    if cell in NOTHING:
         return None
-    if role_of(name)[0] in WORDS:
-        return cell.removeprefix(":")
+    if NUMBER.fullmatch(cell) and len(cell) < LONGEST_NUMBER:
+        number = float(cell) if "." in cell else int(cell)
+        return number if str(number) == cell else cell
     if cell.lower() in MISSING_WORDS:
         what = f"{name} is {cell}, which could be a string or a missing value"
         raise ValueError(f'{what}: leave the cell empty, or write the text with quotes in it, """{cell}"""')
     if cell.lower() in ("true", "false"):
         return cell.lower() == "true"
-    if role_of(name)[0] in TIMES and (time := _parse_decimal_time(name, cell)) is not None:
-        return time
-    if NUMBER.fullmatch(cell) and len(cell) < LONGEST_NUMBER:
-        number = float(cell) if "." in cell else int(cell)
-        return number if str(number) == cell else cell
     if cell[0] not in '["{(':
         return cell
     with suppress(msgspec.DecodeError, RecursionError):

@@ -8,11 +8,13 @@ nil, true, false           None, True, False
 integers, floats           int, float
 ratios, decimals (`1.1M`)  int or float if exact, else Fraction
 strings, characters        str
+patterns (`#"a+"`)         str, as it is written
+`#uuid`, `#inst`           str, in the one form that Clojure prints
 keywords, symbols          str, without the colon
 vectors, lists             tuple
 sets                       tuple: sorted integers, then the rest sorted by `repr`
 maps                       tuple of (key, value) sorted by `repr`, or a dict at the top level
-tagged values              the value without its tag, or bytes for `#killpoint/bytes "00ff"`
+other tagged values        the value without its tag, or bytes for `#killpoint/bytes "00ff"`
 metadata (`^{...}`)        discarded
 =========================  =====================================
 
@@ -32,6 +34,7 @@ from itertools import islice
 from typing import Protocol, TypeAlias
 
 from ..history import Value
+from .edn_tags import apply_tag
 from .errors import ReadError
 
 __all__ = ["BYTES", "EdnReader", "Form", "Text", "as_value", "parse_values"]
@@ -54,10 +57,10 @@ CACHED_ATOMS, LONGEST_CACHED = 4096, 64
 _STRING = r'"[^"\\]*+(?>(?:\\.[^"\\]*+)*)'
 # An unterminated string extends to the end of the block.  A character literal starts with a backslash and any character.
 TOKEN = re.compile(
-    rf';[^\n]*|{_STRING}(?:"|\\?\Z)|#[_{{]|[\[\](){{}}]|\\.[^\s,;"()\[\]{{}}]*|\\\Z|[^\s,;"()\[\]{{}}]+',
+    rf';[^\r\n]*|#?{_STRING}(?:"|\\?\Z)|#[_{{]|[\[\](){{}}]|\\.[^\s,;"()\[\]{{}}]*|\\\Z|[^\s,;"()\[\]{{}}]+',
     re.DOTALL,
 )
-WHOLE_STRING = re.compile(rf'{_STRING}"', re.DOTALL)
+WHOLE_STRING = re.compile(rf'#?{_STRING}"', re.DOTALL)
 INTEGER = re.compile(r"[+-]?(?:0|[1-9]\d*)N?", re.ASCII)
 HEXADECIMAL = re.compile(r"[+-]?0[xX][0-9a-fA-F]+", re.ASCII)
 FLOAT = re.compile(r"[+-]?(?:0|[1-9]\d*)(\.\d*)?([eE][+-]?\d{1,9})?(M?)", re.ASCII)
@@ -75,6 +78,8 @@ CONTROL = re.compile(r"[\x00-\x20\x7f]")
 HEXADECIMAL_DIGITS = frozenset("0123456789abcdefABCDEF")
 MISSING = object()
 DISCARD, METADATA, BYTES = "#_", "^", "#killpoint/bytes"
+PATTERN = '#"'
+STRINGS = ('"', PATTERN)
 LARGEST_EXPONENT = 400
 
 
@@ -138,7 +143,7 @@ class EdnReader:
             for at, token in enumerate(self._tokens):
                 value = atoms.get(token, MISSING)
                 if value is MISSING:
-                    if token[0] == ";":
+                    if token[0] == ";" and "\0" not in token:
                         continue
                     self._at = at
                     if ended and token not in (DISCARD, METADATA):
@@ -157,7 +162,7 @@ class EdnReader:
                         if base == 1 and not stack:
                             ended = True
                             continue
-                    elif token[0] == "#" and token[:2] != "##":
+                    elif token[0] == "#" and token[:2] not in ("##", PATTERN):
                         prefixes.append((len(stack), DISCARD if token == DISCARD else self._check_tag(token)))
                         continue
                     elif token == METADATA:
@@ -176,8 +181,7 @@ class EdnReader:
                     if tag == DISCARD:
                         value = MISSING
                         break
-                    if tag == BYTES:
-                        value = self._decode_bytes(value)
+                    value = self._decode_bytes(value) if tag == BYTES else apply_tag(tag, value)
                 if value is MISSING:
                     continue
                 self._began = self._began or not prefixes
@@ -209,9 +213,6 @@ class EdnReader:
             text = self._decoder.decode(data, final=not data)
         except UnicodeDecodeError as error:
             raise ReadError("this is not UTF-8 text", self._path, line + error.object[: error.start].count(b"\n")) from error
-        if "\0" in text:
-            line += text.count("\n", 0, text.index("\0"))
-            raise ReadError("there is a NUL byte in the text", self._path, line)
         self._block = carried + text
         self._tokens = TOKEN.findall(self._block)
         self._at = 0
@@ -222,7 +223,7 @@ class EdnReader:
                 self._carried = ";" if last[0] == ";" else last
                 self._block = self._block[: len(self._block) - len(last)]
                 self._tokens.pop()
-            elif last[0] == '"':
+            elif last.startswith(STRINGS):
                 raise ReadError("the file ends inside a string: it seems to be truncated", self._path, self._lines_before)
         return bool(data or self._tokens)
 
@@ -231,7 +232,7 @@ class EdnReader:
         last = self._tokens[-1]
         if last in BRACKETS or not self._block.endswith(last):
             return False
-        return last[0] != '"' or WHOLE_STRING.fullmatch(last) is None
+        return not last.startswith(STRINGS) or WHOLE_STRING.fullmatch(last) is None
 
     def _close_collection(self, token: str, stack: list[Open], prefixes: list[tuple[int, str]]) -> Form:
         if not stack:
@@ -315,7 +316,11 @@ def atom(token: str) -> Value:
     first = token[0]
     if first == '"':
         text = token[1:-1]
-        return ESCAPE.sub(_unescape, text) if "\\" in text else text
+        return _join_surrogates(ESCAPE.sub(_unescape, text)) if "\\" in text else text
+    if token.startswith(PATTERN):
+        return token[2:-1]
+    if first != "\\" and not token.isprintable():
+        raise ValueError("there is a NUL byte in the text" if "\0" in token else f"{_quote_excerpt(token)} is not EDN")
     if first == ":":
         if len(token) > 1 and not CONTROL.search(token):
             return token[1:]
@@ -372,6 +377,11 @@ def _parse_character(name: str) -> str:
     if len(name) == 5 and name[0] == "u" and all(digit in HEXADECIMAL_DIGITS for digit in name[1:]):
         return chr(int(name[1:], 16))
     raise ValueError(f"there is no character called {_quote_excerpt(name)}")
+
+
+def _join_surrogates(text: str) -> str:
+    """Replace each surrogate pair with its character, which is the same string in Clojure."""
+    return text if text.isascii() else text.encode("utf-16-le", "surrogatepass").decode("utf-16-le", "surrogatepass")
 
 
 def _unescape(match: re.Match[str]) -> str:

@@ -17,7 +17,7 @@ from ..history import Value
 from .field_names import QUERY_FUNCTIONS, UnknownFields, normalize_field_name
 from .field_roles import PARTS, SWAPS, Clock, FieldLayout, argument_in, layout_of
 from .json_stream import value_of
-from .records import DETAIL, OWN, TRANSACTION, Recording
+from .records import DETAIL, FINAL, OWN, TRANSACTION, Recording
 
 __all__ = ["USUAL", "EventTranslator", "is_usual"]
 
@@ -64,7 +64,7 @@ def _plan_translation(fields: tuple[str, ...]) -> TranslationPlan:
     if "value" not in fields and (value := layout["value"]) is not None:
         names["value"] = value
     result = _field_for_role(layout, "result")
-    known = {*USUAL, *names.values(), result}
+    known = {*USUAL, FINAL, *names.values(), result}
     known.update(layout[role] for role in PARTS)
     return TranslationPlan(layout, names, result, tuple(name for name in foreign if name not in known))
 
@@ -122,6 +122,8 @@ class EventTranslator:
         form: dict[Value, Value] = {
             name: value_of(one) for name, one in record.items() if isinstance(name, str) and (name in USUAL or name.startswith(OWN))
         }
+        if record.get(FINAL) is True:
+            form[FINAL] = True
         detail = record.get(DETAIL)
         if isinstance(detail, dict):
             form[DETAIL] = {name: value_of(one) for name, one in detail.items()}

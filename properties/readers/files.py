@@ -14,10 +14,12 @@ from .csv_records import find_header, read_table
 from .errors import ReadError
 from .jepsen import VECTOR, read_edn
 from .jepsen_log import is_log, read_log
-from .json_records import JSON_BEGINS, read_json
+from .json_records import JSON_BEGINS, ends_in_first_record, read_json
+from .json_stream import LONGEST_LINE
 from .jsonl import decode_history, has_native_header, lacks_header
+from .pasted import find_artefacts
 from .records import NO_OPERATION
-from .streams import Told, open_stream, wrap_decompressed
+from .streams import Told, buffer_ahead, open_stream, wrap_decompressed
 from .timestamps import OrderError
 
 __all__ = ["decode", "line_of", "read_history"]
@@ -99,11 +101,36 @@ def decode(file: BinaryIO, name: str, *, gaps: bool = False) -> History:
 @gc_disabled()
 def _decode_file(file: io.BufferedReader, name: str, *, gaps: bool, ignored: Collection[str] = (), halt: int | None = None) -> History:
     head = file.peek(SNIFFED)[:SNIFFED]
+    size = SNIFFED
+    while len(head) == size < LONGEST_LINE and ends_in_first_record(head):
+        size *= 4
+        file = buffer_ahead(file, size)
+        head = file.peek(size)[:size]
+    try:
+        return _call_reader(file, head, name, gaps=gaps, ignored=ignored, halt=halt)
+    except OrderError:
+        raise
+    except ReadError as error:
+        raise _name_artefact(error, head) from None
+
+
+def _name_artefact(error: ReadError, head: bytes) -> ReadError:
+    """Add the likely cause to an error, if a trace of pasting comes no later than the error, or the format was not recognized."""
+    artefact = next(find_artefacts(head), None)
+    if artefact is None or artefact.character == "\0" or artefact.describe() in error.what:
+        return error
+    line = head.count(b"\n", 0, artefact.place) + 1
+    if error.line is not None and line > error.line and not error.what.startswith(NO_HISTORY):
+        return error
+    return ReadError(f"{error.what}; line {line} has {artefact.describe()}", error.path, error.line)
+
+
+def _call_reader(file: io.BufferedReader, head: bytes, name: str, *, gaps: bool, ignored: Collection[str], halt: int | None) -> History:
     if not head.strip():
         raise ReadError("the file begins with 64 kB of whitespace: not a history" if len(head) == SNIFFED else "the file is empty", name)
     if has_native_header(head):
         return decode_history(file, name, halt=halt)
-    if b"\0" in head:
+    if b"\0" in head and any(artefact.character == "\0" for artefact in find_artefacts(head)):
         raise ReadError("this is a binary file, not a history", name)
     if EDN_OPERATION.match(head) or VECTOR.match(head):
         return read_edn(file, name, gaps=gaps, ignored=ignored, halt=halt)
@@ -116,7 +143,7 @@ def _decode_file(file: io.BufferedReader, name: str, *, gaps: bool, ignored: Col
     if lacks_header(head):
         raise ReadError(f"this is an event in Killpoint's format, but the header is missing: begin the file with {HEADER}", name, 1)
     if JSON_BEGINS.match(head) and JSON_OPERATION.search(head):
-        return read_json(file, name, gaps=gaps, ignored=ignored, halt=halt)
+        return read_json(file, head, name, gaps=gaps, ignored=ignored, halt=halt)
     if other := JSON_FIELD.match(head):
         fields = other[1].decode()
         expected = "process, f and value, with either type or the times start and end"

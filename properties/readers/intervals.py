@@ -23,6 +23,7 @@ from .field_names import QUERY_FUNCTIONS, UnknownFields
 from .field_roles import Times, argument_in, layout_of, parse_outcome, role_of
 from .json_stream import value_of
 from .records import NEMESIS, NO_OPERATION, TRANSACTION, Recording
+from .values import read_whole_number
 
 __all__ = ["RecordSource", "are_spans", "read_spans"]
 
@@ -194,7 +195,7 @@ def _parse_interval_record(record: Mapping[Any, object], line: int, number: int,
         ValueError: The record is not a valid operation.
     """
     layout = layout_of(record)
-    process = record.get(layout["process"])
+    process = read_whole_number(record.get(layout["process"]))
     if process == NEMESIS:
         return None
     called, returned = times.read_time(record, layout, "call"), times.read_time(record, layout, "return")

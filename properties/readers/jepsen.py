@@ -22,9 +22,9 @@ from .errors import ReadError
 from .events import EventTranslator
 from .field_names import SNIFF_BYTES, UnknownEdnFields, refuse_other_keys, refuse_other_names
 from .field_roles import invalid_time_message
-from .records import ARGUMENT, DETAIL, HOST, NEMESIS, NO_OPERATION, PROCESS, RESULT, TIME_UNIT, Recording
+from .records import ARGUMENT, DETAIL, FINAL, HOST, NEMESIS, NO_OPERATION, PROCESS, RESULT, TIME_UNIT, Recording
 from .rows import NO_ROWS, Rows
-from .values import merge_error
+from .values import merge_error, read_whole_number
 
 __all__ = ["VECTOR", "add_operation_map", "read_edn"]
 
@@ -204,6 +204,7 @@ def add_operation_map(form: Mapping[Value, Value], recording: Recording) -> None
     process, kind, function = form.get("process") if own is None else own, form.get("type"), form.get("f")
     if process == NEMESIS and own is None and isinstance(function, tuple):  # Jepsen's roles write [:storage :kill]
         function = " ".join(map(str, function))
+    process = read_whole_number(process)
     if type(process) is int:
         process = str(process)
     elif process is None and isinstance(kind, str) and isinstance(function, str | None):
@@ -214,7 +215,7 @@ def add_operation_map(form: Mapping[Value, Value], recording: Recording) -> None
         raise ValueError("an operation needs a :type: invoke, ok, fail or info")  # noqa: TRY004  # as above
     if not isinstance(function, str | None):
         raise ValueError(f"the :f of an operation is the name of a function, and not {render(function)}")  # noqa: TRY004  # as above
-    time, index, error = form.get("time"), form.get("index"), form.get("error")
+    time, index, error = form.get("time"), read_whole_number(form.get("index")), form.get("error")
     if type(time) is not int and time is not None:
         raise ValueError(invalid_time_message("time", time))
     if type(index) is not int and index is not None:
@@ -229,7 +230,10 @@ def add_operation_map(form: Mapping[Value, Value], recording: Recording) -> None
     value = form.get("value")
     if own is None and process == NEMESIS:
         recording.add_incident(kind, function, value, error, time, index, form.get(HOST), form.get(DETAIL))
-    elif (name := ARGUMENT if kind == "invoke" else RESULT) in form:
+        return
+    if (name := ARGUMENT if kind == "invoke" else RESULT) in form:
         recording.add(process, kind, function, value, form.get("key"), error, time, index, form[name])
     else:
         recording.add(process, kind, function, value, form.get("key"), error, time, index)
+    if FINAL in form and function == "read":
+        recording.mark_final_read()

@@ -23,6 +23,7 @@ from .columns import FAIL, INFO, OTHER
 from .edn import parse_values
 from .edn_fast import KINDS, VALUE, plain_value
 from .errors import ReadError
+from .pasted import find_artefacts
 from .records import NO_OPERATION, Recording
 from .rows import NO_ROWS, Rows, names, values
 
@@ -46,6 +47,10 @@ LINE = re.compile(
 
 LOGGER = re.compile(rb".*(?:\s-\s+|\bjepsen[\w.]*:?\s+)", re.DOTALL)
 """A logger's prefix, which ends with a dash or with the logger's name."""
+
+FIRST_LOGGER = re.compile(rb"[^\n]*? - ")
+ANY_TYPE = re.compile(rb"(?:(?<![a-zA-Z])|(?<=[\d\[][a-zA-Z]))(?:invoke|ok|fail|info)(?![a-zA-Z])")
+"""A record's type as a word, which may follow the final letter of a control sequence."""
 
 BEGINNING = re.compile(rb"^(?:\d{1,18}|:nemesis)[^\S\n]+:", re.MULTILINE)
 LIKE = re.compile(rb"\t:(?:invoke|ok|fail|info)(?:\s|\Z)")
@@ -107,8 +112,7 @@ def read_log(file: BinaryIO, path: str, *, halt: int | None = None) -> History:
     while block := file.read(BLOCK):
         if block[-1:] != b"\n":
             block += file.readline(LONGEST_LINE)
-        if b"\0" in block:
-            raise ReadError("there is a NUL byte in the text", path, lines + block.count(b"\n", 0, block.index(b"\0")))
+        _refuse_artefacts(block, path, lines)
         last = block[block.rfind(b"\n") + 1 :]
         if len(last) >= LONGEST_LINE:
             raise ReadError(f"the line is longer than {LONGEST_LINE} bytes: this is not a log", path, lines + block.count(b"\n"))
@@ -126,6 +130,20 @@ def read_log(file: BinaryIO, path: str, *, halt: int | None = None) -> History:
     if not recording.operation_count:
         raise ReadError(NO_OPERATION, path)
     return recording.build_history(path)
+
+
+def _refuse_artefacts(block: bytes, path: str, before: int) -> None:
+    """Raise `ReadError` for a NUL byte, or a trace of pasting that could hide an operation.  `before` is the block's first line."""
+    start = end = content = 0
+    is_operation = False
+    for artefact in find_artefacts(block):
+        if artefact.place >= end:
+            start, end = block.rfind(b"\n", 0, artefact.place) + 1, block.find(b"\n", artefact.place) + 1 or len(block)
+            logger = FIRST_LOGGER.match(block, start, end)
+            content = logger.end() if logger else start  # a logger may colour its own prefix
+            is_operation = ANY_TYPE.search(block, start, end) is not None
+        if artefact.character == "\0" or (is_operation and (artefact.place >= content or artefact.character == "\r")):
+            raise ReadError(f"this line has {artefact.describe()}", path, before + block.count(b"\n", 0, start))
 
 
 def _needs_line_parser(text: bytes, calls: Sequence[Call]) -> bool:

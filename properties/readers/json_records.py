@@ -25,7 +25,7 @@ from ..history import History, Value
 from .columns import FAIL, INFO, INVOKE, OK, OTHER
 from .errors import ReadError
 from .events import EventTranslator, is_usual
-from .field_names import SNIFF_BYTES, UnknownFields, refuse_other_keys, refuse_other_names
+from .field_names import UnknownFields, refuse_other_keys, refuse_other_names
 from .intervals import RecordSource, are_spans, read_spans
 from .jepsen import add_operation_map
 from .json_stream import LONGEST_LINE, Elements, first_elements
@@ -33,7 +33,7 @@ from .jsonl import DEEPEST
 from .records import NEMESIS, NO_OPERATION, OWN, Recording
 from .rows import MISSING, NO_ROWS, PlainValue, Rows
 
-__all__ = ["JSON_BEGINS", "RecordSource", "read_json", "read_records"]
+__all__ = ["JSON_BEGINS", "RecordSource", "ends_in_first_record", "read_json", "read_records"]
 
 JSON_BEGINS = re.compile(rb'\s*(?:\[\s*)?\{\s*"')
 
@@ -46,13 +46,19 @@ MOST_OTHERS = 64
 ROLES = "key, value or type"
 
 
-def read_json(file: io.BufferedReader, path: str, *, gaps: bool = False, ignored: Collection[str] = (), halt: int | None = None) -> History:
-    """Read a history from JSON objects.  See `read_history` for `gaps` and `ignored`, and `Recording` for `halt`.
+def ends_in_first_record(head: bytes) -> bool:
+    """Return True if the first bytes of a file begin a JSON object, and do not hold a whole one."""
+    return JSON_BEGINS.match(head) is not None and next(_read_until_error(first_elements(head, "")), None) is None
+
+
+def read_json(
+    file: io.BufferedReader, head: bytes, path: str, *, gaps: bool = False, ignored: Collection[str] = (), halt: int | None = None
+) -> History:
+    """Read a history from JSON objects, which begin with `head`.  See `read_history` for `gaps` and `ignored`, and `Recording` for `halt`.
 
     Raises:
         ReadError: The text is not JSON, an element is not an operation, or an operation is inconsistent with earlier ones.
     """
-    head = file.peek(SNIFF_BYTES)[:SNIFF_BYTES]
     first = [*_read_until_error(first_elements(head, path))]
     if are_spans(first):
         return read_spans(Elements(file.read(BLOCK), file, path), path, ignored=ignored, halt=halt)

@@ -8,6 +8,7 @@
 - **Processes** that continue after `info` get a new name: `4`, `4/2`, `4/3`.
 - **Invocations** may be absent if all operations are transactions (see `repair_invocations`).
 - **Nemesis** records become incidents, one per record, because they are not paired.
+- **Final reads**, which Maelstrom marks with `:final? true`, are followed by an incident that names them.
 - **Arguments** that appear only in the completion are recovered (see `repair_arguments`).
 - **Results** of `put` and `append` that only repeat the argument are dropped.
 - **Extra fields** with the prefix `OWN` hold the data that Killpoint's writers cannot express in Jepsen's fields.
@@ -23,7 +24,7 @@ from typing import cast
 
 import msgspec
 
-from ..history import History, Incident, Value, render
+from ..history import FINAL_READ, History, Incident, Value, render
 from .columns import FAIL, INFO, INVOKE, OK, OTHER, ColumnHistory, Columns
 from .errors import ReadError, a, word
 from .repair_arguments import fill_in, is_missing
@@ -34,10 +35,11 @@ from .timestamps import FIRST_YEAR, close_intervals, compare_with_order, unit_of
 from .values import KEYED, argument_of, has_partial_result, result_of
 
 __all__ = [
-    "ARGUMENT", "DETAIL", "HOST", "NANOSECONDS", "NEMESIS", "NO_OPERATION", "OWN", "PROCESS", "RESULT", "TIME_UNIT", "Recording",
+    "ARGUMENT", "DETAIL", "FINAL", "HOST", "NANOSECONDS", "NEMESIS", "NO_OPERATION", "OWN", "PROCESS", "RESULT", "TIME_UNIT", "Recording",
 ]  # fmt: skip
 
 NEMESIS = "nemesis"
+FINAL = "final?"
 OWN = "killpoint/"
 PROCESS, ARGUMENT, RESULT, HOST, DETAIL = (OWN + name for name in ("process", "argument", "result", "host", "detail"))
 """Killpoint's extra fields: a non-numeric process name, an argument or result that differs from `value`, and an incident's host and detail.
@@ -90,6 +92,7 @@ class Recording:
         """The record types for which no value has been seen yet."""
         self._explicit_arguments: set[int] = set()
         """The slots of operations with an explicit `ARGUMENT` field, whose nil argument must not be filled in."""
+        self._final_reads: set[int] = set()
         self._nameless = SyntheticProcesses()
         self._columns = Columns(NANOSECONDS, times=cast("array[float]", array("q")))
 
@@ -330,6 +333,14 @@ class Recording:
         columns.slots.append(len(columns.others))
         columns.times.append(TIMELESS if time is None else time)
         columns.others.append(Incident(0, 0.0, self._intern_function(function), None if host is None else str(host), details))
+
+    def mark_final_read(self) -> None:
+        """Add an incident that calls the operation of the last record final, unless it has one."""
+        columns = self._columns
+        slot = columns.slots[-1]
+        if slot not in self._final_reads:
+            self._final_reads.add(slot)
+            self.add_incident("info", FINAL_READ, None, time=int(columns.times[-1]), detail={"operation": slot})
 
     def build_history(self, path: str) -> History:
         """Finish and return the history.  `path` is the file's name for error messages.

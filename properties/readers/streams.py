@@ -22,9 +22,8 @@ from pathlib import Path
 from typing import BinaryIO, TypeAlias, cast
 
 from .errors import ReadError
-from .pasted import CleanedStream
 
-__all__ = ["Told", "ZstdReader", "open_stream", "wrap_decompressed"]
+__all__ = ["Told", "ZstdReader", "buffer_ahead", "open_stream", "wrap_decompressed"]
 
 Told: TypeAlias = Callable[[int, int], None]
 """A progress callback that receives the number of bytes read so far and the file's size."""
@@ -52,7 +51,7 @@ KINDS = (
 
 @contextmanager
 def open_stream(path: str | Path, told: Told | None = None) -> Iterator[io.BufferedReader]:
-    """Open a file for reading.  The stream is decompressed, and has no byte order mark or terminal artefacts.
+    """Open a file for reading.  The stream is decompressed, and has no byte order mark.
 
     Raises:
         ReadError: The file is unreadable, not a regular file, or an unsupported archive.  Reading raises it too if compressed data is
@@ -95,7 +94,12 @@ def wrap_decompressed(file: io.RawIOBase | BinaryIO, name: str, told: Told | Non
         raise ReadError("this is UTF-16 text: save it as UTF-8", name, 1)
     if head.startswith(BYTE_ORDER_MARK):
         stream.read(len(BYTE_ORDER_MARK))
-    return io.BufferedReader(CleanedStream(stream), BLOCK)
+    return buffer_ahead(stream, BLOCK)
+
+
+def buffer_ahead(stream: io.BufferedReader, size: int) -> io.BufferedReader:
+    """Return the rest of a stream, such that its first `peek` gives `size` bytes or reaches the end."""
+    return io.BufferedReader(cast("io.RawIOBase", stream), size)
 
 
 def _detect_compression(head: bytes) -> str:

@@ -11,11 +11,13 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import ClassVar
 
 from .._support.phrases import join_with_and
 from ..history import FAIL, Operation, Value, render
+from ..judged import Need
+from ..models.revealing import RevealingOperations
 from ..verdict import Verdict
 from .findings import MAX_DESCRIBED, Findings, count_noun, describe_completion
 from .shapes import as_integer, as_mapping, field, malformed_error
@@ -38,7 +40,8 @@ class Bank(Workload):
     linear.
 
     Args:
-        total: The expected sum of the balances.  None takes it from the first read.
+        total: The expected sum of the balances.  None takes it from the first read.  Nothing is then tested until two reads
+            surround a successful transfer.
         negative: Allow negative balances.
         accounts: The accounts that a read may show.  None allows any.
     """
@@ -89,7 +92,15 @@ class Bank(Workload):
                 self._kp_record_negative_balance(findings, read)
         if findings:
             return findings.verdict()
+        if self.total is None and not _surround_transfer(operations):
+            return self._kp_untested_verdict("no total is given, and no two reads surround a successful transfer")
         return self._kp_valid_verdict(f"{count_noun(len(reads), 'read')}, each with a total of {total}{assumed}")
+
+    def _kp_find_revealing(self) -> RevealingOperations:
+        revealing = super()._kp_find_revealing()
+        return (
+            revealing if self.total is not None else replace(revealing, condition=_shows_accounts, list_further_needs=_list_comparison_need)
+        )
 
     def _kp_unknown_accounts(self, accounts: Iterable[Value]) -> list[Value]:
         if self.accounts is None:
@@ -150,6 +161,31 @@ class Bank(Workload):
             *half,
             read,
         )
+
+
+def _shows_accounts(read: Operation) -> bool:
+    return bool(read.result)
+
+
+def _map_balances(read: Operation) -> object:
+    return as_mapping(read.result) or read.result
+
+
+def _surround_transfer(operations: Sequence[Operation]) -> bool:
+    """Return True if a successful transfer lies between two reads of some accounts, or two reads show that one has taken effect."""
+    reads = [one for one in operations if one.function == "read" and one.ok and _shows_accounts(one)]
+    if not reads:
+        return False
+    earliest = _map_balances(reads[0])
+    if any(_map_balances(read) != earliest for read in reads):
+        return True
+    first, last = min(read.completed or 0 for read in reads), max(read.invoked for read in reads)
+    return any(one.function == "transfer" and one.ok and first < one.invoked and (one.completed or 0) < last for one in operations)
+
+
+def _list_comparison_need(operations: Sequence[Operation]) -> list[Need]:
+    what = "two reads around a successful transfer, which Bank needs without total="
+    return [Need(what, _surround_transfer(operations), operations=("read", "transfer"))]
 
 
 def _count_positional_balances(read: Operation) -> int:

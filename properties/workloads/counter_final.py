@@ -3,17 +3,17 @@
 Such a counter may return stale values while it changes, which `CounterBounds` would reject.  After the last change, every process must
 eventually read the sum.  Each add of unknown outcome may or may not count, so the possible sums are kept as a bit set.
 
-Maelstrom marks its final reads.  Here a final read is a process's last operation, if it is a read that began after all changes returned.
+Maelstrom marks its final reads.  Without marks, a final read is a process's last operation, if it began after all changes returned.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 from functools import cached_property, partial
 from typing import ClassVar
 
-from ..history import FAIL, OK, Operation, render
+from ..history import FAIL, OK, Operation, Value, render
 from ..models.counter import CHANGES, SIGNS
 from ..verdict import Verdict
 from .counter_bounds import parse_amount, parse_read
@@ -34,8 +34,9 @@ _MOST_SUMS = 1 << 16
 class CounterFinal(Workload):
     """Every final read returns the sum of all changes: `add(n)`, `inc()`, `dec()`, `read() -> n`.
 
-    A final read is a process's last operation, if it began after all changes returned.  It must equal `initial` plus the acknowledged
-    changes plus any subset of those with unknown outcome.  A read that began before a run's faults ended may be stale.  It may
+    A final read is a process's last operation, if it began after all changes returned.  If a recorded history marks reads with `:final? true`,
+    as Maelstrom does, only those are final.  A final read must equal `initial` plus the acknowledged changes plus any subset of those
+    with unknown outcome.  A read that began before a run's faults ended may be stale.  It may
     lack any of the changes, and then does not count as final.
     The verdict is `unknown` without a final read, or if there are too many possible sums to decide.
 
@@ -60,7 +61,7 @@ class CounterFinal(Workload):
         uncertain = [parse_amount(self.name, one) for one in changes if one.pending]
         sums = _Sums(self.initial + sum(acknowledged), uncertain)
         stale_sums = _Sums(self.initial, acknowledged + uncertain)
-        reads = _final_reads(happened, changes)
+        reads = _final_reads(operations if self._kp_recovery_began < 0 else happened, changes, self._kp_marked_final)
         early = [read for read in reads if read.invoked < self._kp_recovery_began]
         final = [read for read in reads if read.invoked > self._kp_recovery_began]
         findings = Findings(self.name, "wrong-sum")
@@ -85,6 +86,8 @@ class CounterFinal(Workload):
             return self._kp_valid_verdict(f"{count_noun(len(final), 'read')} of the correct sum")
         if self._kp_recovery_began >= 0:
             return self._kp_unknown_verdict(f"{NO_FINAL_READ}; a read with `final=True` must follow the last change")
+        if self._kp_marked_final:
+            return self._kp_unknown_verdict("no read with :final? true succeeded after the last change")
         return self._kp_unknown_verdict("no process ended with a read that began after the last change")
 
 
@@ -123,14 +126,16 @@ def _build_sum_test(amounts: Sequence[int]) -> Callable[[int], bool | None]:
     return lambda value: value in sums
 
 
-def _final_reads(operations: Sequence[Operation], changes: Sequence[Operation]) -> list[Operation]:
-    """Return each process's last operation if it is a successful read that began after all certain changes."""
+def _final_reads(operations: Sequence[Operation], changes: Sequence[Operation], marked: Collection[Value]) -> list[Operation]:
+    """Return the marked reads, or else each process's last one, if they succeeded and began after all certain changes."""
     settled = -1
     for change in changes:
         if change.completed is not None and not change.pending:
             settled = max(settled, change.completed)
-    last = {one.process: one for one in operations}
-    reads = [one for one in last.values() if one.function == "read"]
+    # A failed read counts as the last operation, because the read before it may be stale.
+    last = {one.process: one for one in operations if one.function == "read" or one.outcome is not FAIL}
+    candidates = [one for one in operations if one.id in marked] if marked else last.values()
+    reads = [one for one in candidates if one.function == "read"]
     return [read for read in reads if read.outcome is OK and read.invoked > settled]
 
 

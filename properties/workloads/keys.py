@@ -59,11 +59,11 @@ class ByKey:
         revealing = READING_TRANSACTIONS if isinstance(each, Isolation) else each._kp_find_revealing()
         return BatchMonitor(self, growth=2, for_good=lambda _verdict: False, revealing=revealing)
 
-    def _kp_learn_recovery(self, history: Iterable[Event]) -> ByKey:
+    def _kp_learn_recovery(self, history: Iterable[Event], *, in_run: bool = False) -> ByKey:
         """Return a copy whose workload knows when the recovery phase began."""
         informed = copy(self)
         if isinstance(self.each, Workload):
-            object.__setattr__(informed, "each", self.each._kp_learn_recovery(history))
+            object.__setattr__(informed, "each", self.each._kp_learn_recovery(history, in_run=in_run))
         return informed
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:

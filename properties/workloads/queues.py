@@ -70,6 +70,8 @@ class TotalQueue(Workload):
             )
         if not any(one.function == "enqueue" for one in operations):
             return self._kp_valid_verdict("nothing was enqueued, and nothing came out")
+        if not any(one.ok and (one.function == "enqueue" or self._kp_dequeued_elements(one)) for one in operations):
+            return self._kp_untested_verdict("no enqueue was acknowledged, and nothing came out")
         again = f", {count_noun(repeated, 'element')} more than once, which is allowed without exactly_once" if repeated else ""
         return self._kp_valid_verdict(f"every acknowledged element came out{again}")
 

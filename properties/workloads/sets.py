@@ -142,6 +142,8 @@ class SetFinal(Workload):
             return findings.verdict()
         if is_unread:
             return self._kp_unknown_verdict(NO_FINAL_READ)
+        if adds.began and not there and late == len(adds.acknowledged):
+            return self._kp_untested_verdict("no add was acknowledged before the final read began")
         besides = f"; {count_noun(late, 'add')} ended only after the final read had begun" if late else ""
         return self._kp_valid_verdict(
             f"the final read holds all {count_noun(len(adds.acknowledged) - late, 'acknowledged element')}{besides}"

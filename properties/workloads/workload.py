@@ -8,14 +8,15 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Set as AbstractSet
 from copy import copy
 from dataclasses import dataclass
 from operator import attrgetter
-from typing import ClassVar, Self
+from typing import ClassVar, Self, TypeGuard
 
 from .._support.gc_control import gc_disabled
 from ..batch_monitor import BatchMonitor
-from ..history import FAIL, OK, Complete, Event, Incident, Invoke, Operation
+from ..history import FAIL, FINAL_READ, OK, Complete, Event, Incident, Invoke, Operation, Value
 from ..models.revealing import RevealingOperations
 from ..models.user_model import check_outcome_types
 from ..specification import SpecificationError
@@ -49,6 +50,8 @@ class Workload(ABC):
     _kp_checker_kind = "workload"  # see `registry.Checker.kind`
     _kp_recovery_began = -1  # the index of that event, if the history has one
     _kp_last_fault = -1  # the index of the last incident before it that is not a repair
+    _kp_marked_final: ClassVar[AbstractSet[Value]] = frozenset()  # the ids of the reads that a recorded history calls final
+    _kp_is_in_run = False
 
     @property
     def name(self) -> str:
@@ -98,18 +101,23 @@ class Workload(ABC):
     def _check_operations(self, operations: Sequence[Operation]) -> Verdict:
         """Return the verdict on this workload's operations, which are non-empty and in invocation order."""
 
-    def _kp_learn_recovery(self, history: Iterable[Event]) -> Self:
+    def _kp_learn_recovery(self, history: Iterable[Event], *, in_run: bool = False) -> Self:
         """Return a copy that knows when the faults ended.  `judge` cannot take that as an argument, because users override it."""
-        last_fault = -1
+        learned: dict[str, object] = {}
+        last_fault, marked = -1, set(self._kp_marked_final)
         for event in history:
-            if _begins_recovery(event):
-                informed = copy(self)
-                object.__setattr__(informed, "_kp_recovery_began", event.index)
-                object.__setattr__(informed, "_kp_last_fault", last_fault)
-                return informed
-            if _is_fault(event):
+            if _marks_final_read(event):
+                marked.add(event.detail.get("operation"))
+                learned["_kp_marked_final"] = marked
+            elif _begins_recovery(event):
+                learned |= {"_kp_recovery_began": event.index, "_kp_last_fault": last_fault, "_kp_is_in_run": in_run}
+                break
+            elif _is_fault(event):
                 last_fault = event.index
-        return self
+        informed = copy(self) if learned else self
+        for name, value in learned.items():
+            object.__setattr__(informed, name, value)
+        return informed
 
     def _kp_lacks_final_read(self, operations: Iterable[Operation]) -> bool:
         """Return True if the recovery phase tried to read, and never succeeded.  An earlier read may be stale, so it is no substitute."""
@@ -131,6 +139,10 @@ class Workload(ABC):
     def _kp_unknown_verdict(self, reason: str) -> Verdict:
         return Verdict(self.name, Status.UNKNOWN, reason)
 
+    def _kp_untested_verdict(self, reason: str) -> Verdict:
+        """Return the verdict on a history that could not have shown a violation.  A search needs only some run to show one."""
+        return Verdict(self.name, Status.VALID if self._kp_is_in_run else Status.UNKNOWN, f"{reason}, so nothing was tested")
+
 
 class WorkloadMonitor(BatchMonitor):
     """A monitor that passes the start of the recovery phase to its workload, or to a `ByKey` around it."""
@@ -142,7 +154,9 @@ class WorkloadMonitor(BatchMonitor):
     def feed(self, event: Event) -> Verdict | None:
         """Collect the event, and return the verdict if a check finds a permanent violation."""
         if _begins_recovery(event):
-            self._property = self._property._kp_learn_recovery([*self._last_fault, event])
+            self._property = self._property._kp_learn_recovery([*self._last_fault, event], in_run=True)
+        elif _marks_final_read(event):
+            self._property = self._property._kp_learn_recovery([event])
         elif _is_fault(event):
             self._last_fault = (event,)
         return super().feed(event)
@@ -150,6 +164,10 @@ class WorkloadMonitor(BatchMonitor):
 
 def _begins_recovery(event: Event) -> bool:
     return isinstance(event, Incident) and event.kind == "calm"
+
+
+def _marks_final_read(event: Event) -> TypeGuard[Incident]:
+    return isinstance(event, Incident) and event.kind == FINAL_READ
 
 
 def _is_fault(event: Event) -> bool:

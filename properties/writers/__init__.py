@@ -13,7 +13,7 @@ from .._support.unmasked_files import write_unmasked
 from ..history import History, HistoryError
 from ..readers.jsonl import encode_history
 from ..refusals import doubt_about, with_refusals
-from .export import Export, ExportError
+from .export import Export, ExportError, escape_controls
 from .jepsen import export_edn, export_json
 from .porcupine import export_porcupine
 
@@ -22,7 +22,7 @@ __all__ = ["FORMATS", "Export", "ExportError", "export", "write_as"]
 
 def _export_jsonl(history: History) -> Export:
     try:
-        return Export([encode_history(history)], ())
+        return Export([escape_controls(encode_history(history))], ())
     except HistoryError as error:
         raise ExportError(str(error)) from None
 

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 from typing import NamedTuple
 
 from ..history import Complete, History, HistoryError, Invoke, Observe
 
-__all__ = ["Export", "ExportError", "common_loss_notes", "number_processes", "renumbering_notes"]
+__all__ = ["Export", "ExportError", "common_loss_notes", "escape_controls", "number_processes", "renumbering_notes"]
 
 SHOWN = 6
 LONGEST_NUMBER = 18
@@ -73,3 +74,8 @@ def common_loss_notes(history: History) -> list[str]:
     if any(event.time < 0 for event in events):
         raise ExportError(f"event {ends[0].index} is at {ends[0].time} s, but times must not be negative")
     return notes
+
+
+def escape_controls(json: bytes) -> bytes:
+    """Escape DEL and the C1 controls in JSON text.  JSON allows them raw, but a terminal takes U+009B for the start of a command."""
+    return re.sub(rb"\x7f|\xc2[\x80-\x9f]", lambda found: b"\\u%04x" % found[0][-1], json)

@@ -30,13 +30,13 @@ from ..readers.timestamps import unit_of
 from ..readers.values import argument_of, result_of
 from ..values import SCALARS
 from ..values.parts import list_parts
-from .export import Export, ExportError, common_loss_notes, number_processes, renumbering_notes
+from .export import Export, ExportError, common_loss_notes, escape_controls, number_processes, renumbering_notes
 
 __all__ = ["edn_text", "export_edn", "export_json"]
 
 NANOSECONDS = 1e9
 KEYWORD = re.compile(r"[a-zA-Z*!?<>=_+][\w.*+!?<>='/-]*", re.ASCII)
-ESCAPED = re.compile('["\\\\\x00-\x1f\x7f\u0085\u2028\u2029\ud800-\udfff]')
+ESCAPED = re.compile('["\\\\\x00-\x1f\x7f-\x9f\u2028\u2029\ud800-\udfff]')
 ESCAPES = {"\n": "\\n", "\t": "\\t", "\r": "\\r", "\\": "\\\\", '"': '\\"'}
 EITHER = ("get", "delete")
 GIVING = frozenset({"add", "cas", "enqueue", "insert", "push", "remove", "transfer", "write"})
@@ -67,7 +67,7 @@ def export_json(history: History) -> Export:
     parts, before = [], b"["
     for row in _history_to_rows(history):
         try:
-            parts.append(before + encode({name: _to_plain_json(value) for name, value in row.items()}))
+            parts.append(before + escape_controls(encode({name: _to_plain_json(value) for name, value in row.items()})))
         except (HistoryError, UnicodeEncodeError) as error:
             raise ExportError(f"event {row['index']}: {error}") from None
         before = b",\n"

@@ -31,7 +31,7 @@ STORE = frozenset({"get", "put", "append"})
 GREATEST = (1 << 63) - 1
 LONGEST_LINE = 4096
 LONGEST_ERROR = 200
-UNWRITABLE = re.compile(r'["\\\x00-\x1f\x7f\u0085\u2028\u2029\ud800-\udfff]')
+UNWRITABLE = re.compile(r'["\\\x00-\x1f\x7f-\x9f\u2028\u2029\ud800-\udfff]')
 
 
 def export_porcupine(history: History) -> Export:
@@ -91,7 +91,7 @@ def _format_lines(history: History, left_out: set[int], line: Callable[[Operatio
             if len(written) >= LONGEST_LINE:
                 raise _export_error(operation, f"its line would have {len(written)} bytes, and Porcupine reads less than {LONGEST_LINE}")
             yield written
-        elif isinstance(event, Incident) and line is _format_log_line and " " not in event.kind:
+        elif isinstance(event, Incident) and line is _format_log_line and " " not in event.kind and event.kind.isprintable():
             yield f"INFO  jepsen.util - :nemesis\t:info\t:{event.kind}\tnil\n".encode()
 
 

@@ -1,4 +1,4 @@
-"""Give the plain models among a scenario's properties its operations.  A history lacks the names of arguments and the declared refusals."""
+"""Tell a scenario's properties what a history lacks: the names of arguments, the declared refusals, and the programs of the hosts."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from typing import Any, Protocol, Self, TypeGuard, TypeVar
 
 from ...properties.verdict import Property
 from .declaration import Scenario
+from .replicas import group_replicas
 
 __all__ = ["bind_models", "check_models", "is_seen_by_model"]
 
@@ -42,7 +43,7 @@ def _list_model_checks(properties: Iterable[object]) -> Iterator[_ModelCheck]:
 
 
 def bind_models(properties: Iterable[_Property], scenario: Scenario | type[Scenario]) -> list[_Property]:
-    """Return the properties, with a copy in place of each that has a plain model."""
+    """Return the properties, with a copy in place of each that needs to know the scenario."""
     return [_bind(prop, scenario) for prop in properties]
 
 
@@ -50,6 +51,8 @@ def _bind(prop: Any, scenario: Scenario | type[Scenario]) -> Any:
     if _is_model_check(prop):
         operations = {name: (tuple(spec.arguments), spec.raises) for name, spec in scenario.operations().items()}
         return prop._kp_bind(operations)
+    if hasattr(type(prop), "_kp_bind_replicas"):
+        return prop._kp_bind_replicas(*group_replicas(scenario))
     parts = _list_parts(prop)
     bound = bind_models(parts, scenario)
     if all(new is old for new, old in zip(bound, parts, strict=True)):

@@ -60,8 +60,10 @@ def test_an_unknown_outcome_moves_a_lock_only_as_a_success_could(model):
     assert model.step(held, p.Call("release", "b", None, INFO)) == held
 
 
-@pytest.mark.parametrize(("deleted", "value", "status"), [(False, "x", "valid"), (False, "", "invalid"), (True, "x", "invalid")])
-def test_a_delete_that_returns_false_keeps_the_value(deleted, value, status):
+@pytest.mark.parametrize(
+    ("deleted", "value", "status"), [(False, "x", "invalid"), (False, "", "invalid"), (True, "", "valid"), (True, "x", "invalid")]
+)
+def test_a_delete_of_an_existing_key_removes_it(deleted, value, status):
     assert judge(p.Linearizable(p.KeyValue()), tell(("put", ("k", "x")), ("delete", "k", deleted), ("get", "k", value))) == status
 
 

@@ -19,7 +19,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from ...history import Operation, Value, render
+from ...history import FAIL, Operation, Value, render
 from ...models.versioned_register import NOTHING, VersionedRegister
 from .result import NEVER, NONE, Conflict, returned
 from .version_matching import UNKNOWN, Missing, find_unmatched_versions
@@ -33,6 +33,8 @@ def conflict(specification: VersionedRegister, operations: Sequence[Operation]) 
         return None
     versions = _VersionTable()
     for one in operations:
+        if one.outcome is FAIL:
+            return None  # only the search places a rejected cas
         if one.function == "cas" and not (isinstance(one.argument, tuple) and len(one.argument) == 2):
             return None  # leave the error to the specification
         if one.completed is None:

@@ -121,7 +121,7 @@ def test_verdicts_are_those_of_closed_intervals_however_coarse_the_clock(tmp_pat
         ("cas-register", [WRITE, {"op": "cas", "key": None, "expected": 3, "value": 4, "start": 25, "end": 26}, OLD], Status.INVALID),
         ("cas-register", [WRITE, {"op": "cas", "old": 1, "new": 4, "result": 0, "start": 25, "end": 26}, READ], Status.VALID),
         ("cas-register", [WRITE, {"op": "cas", "old": 3, "new": None, "start": 25, "end": 26}, OLD], Status.INVALID),
-        ("bank", [{"op": "transfer", "from": "a", "to": "b", "amount": 1, "start": 1, "end": 2}, BALANCES], Status.VALID),
+        ("bank", [{"op": "transfer", "from": "a", "to": "b", "amount": 1, "start": 1, "end": 2}, BALANCES], Status.UNKNOWN),
         ("list-append", [{"value": [["append", "x", 1], ["r", "x", [1]]], "start": 1, "end": 2}], Status.VALID),
         ("list-append", [{"value": [["append", "x", 1], ["r", "x", [2]]], "start": 1, "end": 2}], Status.INVALID),
     ],

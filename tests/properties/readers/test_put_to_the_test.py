@@ -74,7 +74,6 @@ def test_without_any_value_nothing_can_be_wrong(tmp_path: Path) -> None:
     ("model", "calls"),
     [
         ("kv", [("put", ["k", None]), ("get", ["k", None])]),
-        ("kv", [("put", ["k", ""]), ("get", ["k", None])]),
         ("register", [("write", ["k", None]), ("read", ["k", None])]),
         ("register,mutex", [("write", 1), ("acquire", None)]),
         ("versioned-register", [("write", 1)]),
@@ -151,10 +150,10 @@ def test_a_store_deletes_and_its_functions_may_have_capitals(form: str, spell: t
         assert judged(tmp_path, "kv", *calls, form=form).status is expected
 
 
-def test_a_delete_that_returned_false_changed_nothing(tmp_path: Path) -> None:
+def test_a_delete_that_returned_false_found_no_key(tmp_path: Path) -> None:
     calls: tuple[Call, ...] = (("put", ["k", "v"], "ok", None), ("delete", "k", "ok", False))
-    assert judged(tmp_path, "kv", *calls, ("get", "k", "ok", "v")).status is Status.VALID
-    assert judged(tmp_path, "kv", *calls, ("get", "k", "ok", None)).status is Status.INVALID
+    assert judged(tmp_path, "kv", *calls, ("get", "k", "ok", "v")).status is Status.INVALID
+    assert judged(tmp_path, "kv", *calls[::-1], ("get", "k", "ok", "v")).status is Status.VALID
 
 
 @pytest.mark.parametrize(

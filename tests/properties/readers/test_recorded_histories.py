@@ -10,7 +10,6 @@ from killpoint.checking import CHECKERS, UnknownModelError, check, models
 from killpoint.properties import Complete, History, HistoryError, Incident, Invoke, Observe, Outcome, Status
 from killpoint.properties.readers import ReadError, encode_history, read_history, write_history
 from killpoint.properties.readers.files import decode
-from killpoint.properties.readers.pasted import CleanedStream
 
 LOG = b"""INFO  jepsen.core - starting
 INFO  jepsen.util - 0\t:invoke\t:write\t3
@@ -221,18 +220,16 @@ def test_any_truncation_of_a_native_file_is_detected() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("beginning", [b"", b"[", b"[[", b'"', b"{:a 1}\n", b"INFO  jepsen.util - 1\t:invoke\t:read\tnil\n"])
 @pytest.mark.parametrize("junk", [b"[", b"x", b"\xff", b"{", b"a b\n", b"\x00", b"(1 "])
-def test_a_large_file_of_something_else_is_refused_before_half_of_it_is_read(tmp_path, monkeypatch, beginning, junk):
+def test_a_large_file_of_something_else_is_refused_before_half_of_it_is_read(tmp_path, beginning, junk):
     """200 MB that are mostly not there (a sparse file would be all NUL; so 2 MB of junk, then a hole)."""
     path = tmp_path / "junk"
     with path.open("wb") as file:
         file.write(beginning + junk * (2_000_000 // len(junk)))
         file.truncate(200_000_000)
     counts = []
-    readinto = CleanedStream.readinto
-    monkeypatch.setattr(CleanedStream, "readinto", lambda self, buffer: counts.append(readinto(self, buffer)) or counts[-1])
     with pytest.raises(ReadError):
-        read_history(path)
-    assert sum(counts) < 100_000_000
+        read_history(path, lambda count, _size: counts.append(count))
+    assert 0 < counts[-1] < 100_000_000
 
 
 def test_missing_files_and_folders(tmp_path: Path) -> None:

@@ -95,7 +95,7 @@ def test_money_out_of_nothing() -> None:
 def test_balances_that_no_account_may_have() -> None:
     debts = Tale().did("c1", "read", None, ((0, 10), (1, -3)))
     invalid(Bank(), debts, "negative-balance", "shows a negative balance: 1: -3")
-    valid(Bank(negative=True), debts)
+    valid(Bank(7, negative=True), debts)
     invalid(Bank(total=10), Tale().did("c1", "read", None, ((0, 10), (1, None))), "nil-balance", "shows no balance of 1")
     only = Bank(accounts=frozenset({0, 1}))
     invalid(only, Tale().did("c1", "read", None, ((0, 10), (2, 3))), "unexpected-account", "shows an unknown account: 2")

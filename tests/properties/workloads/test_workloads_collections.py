@@ -53,7 +53,7 @@ def test_an_element_that_comes_out_twice() -> None:
 
 def test_unknown_outcomes_of_a_queue() -> None:
     maybe = Tale().did("c1", "enqueue", 1, None, INFO)
-    valid(TotalQueue(), maybe)
+    unknown(TotalQueue(), maybe, "nothing was tested")
     valid(TotalQueue(exactly_once=True), maybe.did("c2", "dequeue", None, 1))
     invalid(TotalQueue(exactly_once=True), maybe.did("c2", "dequeue", None, 1), "duplicate")
     taken = filled(1).did("c2", "dequeue", None, None, INFO)
