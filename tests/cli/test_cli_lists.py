@@ -205,7 +205,7 @@ def test_several_models_and_their_parameters(killpoint: Killpoint) -> None:
     found = "Bank: negative-balance: process 0's read (operation 0, ok) shows a negative"
     assert ended.out.startswith(f"Compose(Bank, Stats) fails: {found}")
     assert "Stats is valid: 1 operation: read: 1 ok, 0 fail, 0 info" in ended.out
-    ended = killpoint("check", "h.edn", "--model", "bank,stats", "--option", "negative=true", "--json")
+    ended = killpoint("check", "h.edn", "--model", "bank,stats", "--option", "negative=true", "--option", "total=7", "--json")
     assert (ended.code, ended.document["model"], ended.document["status"]) == (0, "bank,stats", "valid")
     ended = killpoint("check", "h.edn", "--model", "bank", "--option", "negative")
     assert (ended.code, "--option takes NAME=VALUE, not negative" in ended.err) == (3, True)

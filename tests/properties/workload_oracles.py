@@ -44,7 +44,8 @@ def total_queue(operations: Operations, *, exactly_once: bool) -> Status:
         takers += len(puts)
     possible = sorted({repr(one.argument): one.argument for one in puts if one.ok}.items())
     if matched(puts, out, exactly_once):
-        return Status.VALID
+        is_tested = not by(operations, "enqueue") or out or any(one.ok for one in puts)
+        return Status.VALID if is_tested else Status.UNKNOWN
     for taken in product([None, *(value for _text, value in possible)], repeat=min(takers, len(puts))):
         if matched(puts, [*out, *((value, FOREVER) for value in taken if value is not None)], exactly_once):
             return Status.UNKNOWN
