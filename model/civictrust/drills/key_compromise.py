@@ -135,7 +135,8 @@ class KeyCompromiseRunbook(PhasedDrill):
 
     Only `wait_and_verify` runs anything.  The other methods add phases to the plan::
 
-        result = KeyCompromiseRunbook().start_issuance(50).steal_key("registry").notice(after=1.0).wait_and_verify(10)
+        drill = KeyCompromiseRunbook().start_issuance(50).steal_key("registry")
+        result = drill.notice(after=1.0).wait_and_verify(10)
 
     Add `interrupt()` to kill the operator midway and have the runbook start over.
     """
