@@ -9,12 +9,10 @@ from .invariants import AppendOnly, OneLeafPerDigest
 from .log import KILLPOINTS, TransparencyLog, transparency_log
 from .merkle import MerkleTree, leaf_hash, verify_inclusion
 from .note import NoteError, VerifierKey, public_key
-from .receipts import Anchoring, AnchoringError, Receipt, ReceiptError, verify_receipt
+from .receipts import Receipt, ReceiptError, verify_receipt
 
 __all__ = [
     "KILLPOINTS",
-    "Anchoring",
-    "AnchoringError",
     "AppendOnly",
     "Checkpoint",
     "LogClient",

@@ -7,7 +7,6 @@ https://c2sp.org/tlog-proof, with the version on the first line and the digest a
 from __future__ import annotations
 
 from base64 import b64encode
-from enum import StrEnum
 
 import msgspec
 
@@ -15,7 +14,7 @@ from .checkpoint import ORIGIN, open_checkpoint, parse_decimal
 from .merkle import HASH_SIZE, leaf_hash, verify_inclusion
 from .note import NoteError, decode_base64
 
-__all__ = ["Anchoring", "AnchoringError", "Receipt", "ReceiptError", "verify_receipt"]
+__all__ = ["Receipt", "ReceiptError", "verify_receipt"]
 
 HEADER = "c2sp.org/tlog-proof@v1"
 
@@ -84,25 +83,3 @@ def verify_receipt(receipt: Receipt, digest: bytes, log_public: bytes, origin: s
     if not verify_inclusion(leaf_hash(receipt.digest), receipt.index, checkpoint.size, receipt.proof, checkpoint.root):
         return "inclusion"
     return None if receipt.digest == digest else "hash"
-
-
-class AnchoringError(ValueError):
-    """An illegal transition between `Anchoring` states."""
-
-
-class Anchoring(StrEnum):
-    """Whether a document is in the transparency log.  It starts as `PENDING`.  The other two states are final."""
-
-    PENDING = "pending"
-    ANCHORED = "anchored"
-    FAILED = "failed"
-
-    def to(self, state: Anchoring) -> Anchoring:
-        """Check the transition to `state` and return `state`.
-
-        Raises:
-            AnchoringError: The current state is final, or `state` is `PENDING`.
-        """
-        if self is not Anchoring.PENDING or state is Anchoring.PENDING:
-            raise AnchoringError(f"a document that is {self} cannot become {state}: only a pending one changes, to anchored or failed")
-        return state

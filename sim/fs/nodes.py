@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from operator import attrgetter
 
 import msgspec
 
 from ..devices.clock import EPOCH
-from .holes import list_holes, mark_blocks
 from .sparse import Content, put
 
 __all__ = ["BLOCK", "SECTOR", "Device", "Directory", "Inode", "Node", "Symlink", "Write", "walk"]
@@ -89,39 +88,6 @@ class Inode(Node):
         self.durable_data: Content = bytearray()
         self.pending: list[Write] = []
         self.hole_edges: list[int] = []
-
-    @property
-    def cached(self) -> bytearray:
-        """`data` as an array that can be changed in place.  A sparse file then takes memory for its whole length."""
-        if not isinstance(self.data, bytearray):
-            self.data = bytearray(self.data[:])
-        return self.data
-
-    @cached.setter
-    def cached(self, content: bytearray) -> None:
-        self.data = content
-
-    @property
-    def durable(self) -> bytearray:
-        """`durable_data` as an array, like `cached`."""
-        if not isinstance(self.durable_data, bytearray):
-            self.durable_data = bytearray(self.durable_data[:])
-        return self.durable_data
-
-    @durable.setter
-    def durable(self, content: bytearray) -> None:
-        self.durable_data = content
-
-    @property
-    def holes(self) -> set[int]:
-        """The numbers of the blocks that take no space, as a new set."""
-        return {block for hole in list_holes(self.hole_edges) for block in hole}
-
-    @holes.setter
-    def holes(self, blocks: Iterable[int]) -> None:
-        self.hole_edges = []
-        for block in blocks:
-            mark_blocks(self.hole_edges, block, block + 1, hole=True)
 
     def persist(self, before: float, *, truncations: float = -1, start: int = 0, end: int = 0) -> None:
         """Make some pending changes durable, and leave the others pending.

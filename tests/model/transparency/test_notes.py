@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from killpoint.model.transparency.checkpoint import Checkpoint, open_checkpoint, parse_checkpoint, parse_decimal, sign_checkpoint
 from killpoint.model.transparency.merkle import MerkleTree
 from killpoint.model.transparency.note import NoteError, VerifierKey, open_note, parse_note, public_key, sign_note
-from killpoint.model.transparency.receipts import Anchoring, AnchoringError, Receipt, ReceiptError, verify_receipt
+from killpoint.model.transparency.receipts import Receipt, ReceiptError, verify_receipt
 
 SECRET, OTHER = bytes(range(32)), bytes(32)
 PUBLIC = public_key(SECRET)
@@ -186,18 +186,6 @@ def test_a_changed_receipt_does_not_verify(data: st.DataObject) -> None:
     except ReceiptError:
         return
     assert verify_receipt(found, DIGESTS[9], PUBLIC) is not None
-
-
-def test_final_anchoring_states_cannot_change() -> None:
-    pending, anchored, failed = Anchoring
-    assert pending.to(anchored) is anchored
-    assert pending.to(failed) is failed
-    for state in (anchored, failed):
-        for following in Anchoring:
-            with pytest.raises(AnchoringError, match=f"that is {state} cannot become {following}"):
-                state.to(following)
-    with pytest.raises(AnchoringError):
-        pending.to(pending)
 
 
 def test_a_number_has_at_most_eighteen_digits_so_that_it_fits_into_64_bits() -> None:

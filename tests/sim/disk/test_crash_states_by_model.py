@@ -14,7 +14,7 @@ FOLDER = None
 
 def read_tree(disk):
     """Return the paths on a disk, each with its content or FOLDER."""
-    return frozenset((path, bytes(node.cached) if isinstance(node, Inode) else FOLDER) for path, node in walk(disk.root) if path)
+    return frozenset((path, bytes(node.data[:]) if isinstance(node, Inode) else FOLDER) for path, node in walk(disk.root) if path)
 
 
 def list_trees(disk, states):

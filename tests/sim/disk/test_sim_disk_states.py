@@ -87,7 +87,7 @@ def lose_power(disk: DiskImage, keep: str) -> DiskImage:
 def state(disk: DiskImage) -> tuple:
     """Return everything that a program can find out about names, kinds, modes, contents and hard links."""
     tree = sorted(entry for entry in walk(disk.root) if not isinstance(entry[1], Directory) or entry[1].explicit)
-    contents = [bytes(node.cached) if isinstance(node, Inode) else getattr(node, "target", None) for _, node in tree]
+    contents = [bytes(node.data[:]) if isinstance(node, Inode) else getattr(node, "target", None) for _, node in tree]
     links = [[node for _, node in tree].index(node) for _, node in tree]
     return tuple(zip([(path, node.mode) for path, node in tree], contents, links, strict=True))
 

@@ -52,7 +52,7 @@ def having_run(act, **options):
 
 def shown(disk):
     """Return the files and links of a disk as `name=content` words."""
-    words = [f"{path}={bytes(node.cached).decode()}" for path, node in walk(disk.root) if isinstance(node, Inode)]
+    words = [f"{path}={bytes(node.data[:]).decode()}" for path, node in walk(disk.root) if isinstance(node, Inode)]
     words += [f"{path}->{node.target}" for path, node in walk(disk.root) if isinstance(node, Symlink)]
     return " ".join(sorted([*words, *(f"{path}/" for path in disk.directories)]))
 

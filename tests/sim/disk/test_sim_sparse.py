@@ -18,7 +18,7 @@ from killpoint.sim.disk.states import crash_states, digest_after, digest_now
 from killpoint.sim.fs import sparse
 from killpoint.sim.fs.holes import is_hole, list_holes, mark_blocks
 from killpoint.sim.fs.mappings import find_differences
-from killpoint.sim.fs.sparse import CHUNK, LARGE, SparseBytes, compare_chunks, count_stored, hash_content, list_runs, put
+from killpoint.sim.fs.sparse import CHUNK, LARGE, compare_chunks, count_stored, hash_content, list_runs, put
 from killpoint.sim.processes.real_files import read_content, write_file
 from killpoint.sim.session import run
 
@@ -147,19 +147,6 @@ def test_the_crash_states_of_a_huge_log_take_no_memory():
         tracemalloc.stop()
     assert {twin.file("log").data[(1 << 29) - 2 : (1 << 29) + 2] for twin in twins} == {bytes(4), b"to\0\0", b"\0\0rn", b"torn"}
     assert peak < 1 << 20
-
-
-def test_the_released_attributes_of_a_sparse_file_are_plain_and_can_be_changed():
-    disk = DiskImage()
-    disk.write("f", LARGE, b"x")
-    disk.sync_all()
-    inode = disk.file("f")
-    assert isinstance(inode.data, SparseBytes)
-    assert inode.holes == set(range(LARGE // BLOCK))
-    inode.cached[0] = inode.durable[1] = 7
-    inode.holes -= {0, 5}
-    assert (disk.read("f")[:2], disk.durable()["f"][:2]) == (b"\7\0", b"\0\7")
-    assert inode.holes == set(range(LARGE // BLOCK)) - {0, 5}
 
 
 def test_a_preallocated_file_keeps_its_space_and_its_synced_stores():
