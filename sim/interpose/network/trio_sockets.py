@@ -12,7 +12,6 @@ from functools import wraps
 from typing import TYPE_CHECKING, Any, TypeVar
 
 import trio
-from trio import _socket as trio_socket
 from trio._socket import _resolver, _socket_factory, _SocketType
 
 from ...engines.busy_loops import EMPTY_READ
@@ -27,10 +26,7 @@ cancel_shielded_checkpoint = trio.lowlevel.cancel_shielded_checkpoint
 _STREAM = stdlib.SOCK_STREAM
 _Result = TypeVar("_Result")
 
-__all__ = ["MODULES", "TrioSocket", "hooks", "make"]
-
-MODULES = (trio.socket, trio_socket)
-"""The modules that expose `from_stdlib_socket`, which wraps a standard socket for trio."""
+__all__ = ["TrioSocket", "hooks", "make"]
 
 
 _REAL_SOCKET = stdlib.socket
