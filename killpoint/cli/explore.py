@@ -178,7 +178,7 @@ class _Campaign:
             self._progress.stop_task(self._task)
         self.state.close(has_failed=record is not None, is_interrupted=interrupt())
         if record is None and not interrupt() and self._limit.is_reached():
-            self.tally.given_doubts += doubt_few_schedules(self.tally.schedules, MINUTE)
+            self.tally.given_doubts += doubt_few_schedules(self.tally.schedules, self._limit.start_another(MINUTE))
         if record is None and self.state.deferred:  # a resumed search must not skip them
             self.next = min(self.next, *self.state.deferred)
         if interrupt.requested and self.tally.schedules == 1 and self.tally.status is Status.UNKNOWN:

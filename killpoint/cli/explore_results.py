@@ -71,12 +71,12 @@ def campaign_of(options: Namespace, seconds: float = inf) -> Campaign:
     return Campaign(options.scenario, options.seed, *chosen, seconds=seconds, folder=str(options.out))
 
 
-def doubt_few_schedules(schedules: int, seconds: float) -> list[Doubt]:
-    """Return advice if a search has reached fewer schedules in its `seconds` than a test's minimum.  None at all is a graver doubt."""
+def doubt_few_schedules(schedules: int, limit: TimeLimit) -> list[Doubt]:
+    """Return advice if a search has reached fewer schedules within its `limit` than a test's minimum.  None at all is a graver doubt."""
     usual = PROFILES["default"]
     if not 0 < schedules < usual:
         return []
-    message = f"Only {schedules:,} of the usual {usual:,} schedules ran within the time limit of {seconds:g} s."
+    message = f"Only {schedules:,} of the usual {usual:,} schedules ran within the time limit of {limit.describe()}."
     return [Doubt("few-schedules", Severity.ADVICE, message, "Give --examples to run more, or --jobs to use more cores.")]
 
 
@@ -228,7 +228,7 @@ def run_into_results(options: Namespace, scenario: type[Scenario], seconds: floa
         report.tally.is_strict = options.strict
         report.tally.cap_note = cap_note
         if is_late and not interrupt:
-            report.tally.given_doubts += [*state.doubt_unfinished(), *doubt_few_schedules(report.tally.schedules, seconds)]
+            report.tally.given_doubts += [*state.doubt_unfinished(), *doubt_few_schedules(report.tally.schedules, limit.start_another(seconds))]
         if not interrupt and len(report.seeds) == 1:  # each seed has its own list
             complete_single_faults(options, scenario, report.tally)
         save_doubts(options, scenario, report.tally, is_whole=not interrupt)

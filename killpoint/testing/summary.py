@@ -43,10 +43,13 @@ def describe_explored(passed: Notes, prefix: str = "", *, is_verbose: bool) -> l
         name = nodeid.removesuffix("::runTest")
         if len(name) > _LONGEST_NAME and not is_verbose:  # the counts need room
             name = f"...{name[3 - _LONGEST_NAME :]}"
-        lines.append(f"{prefix}{name}: {notes['summary']}")
-        texts = ("; ".join(notes[key] for key in group if key in notes) for group in groups)
-        lines += [f"    {text}" for text in texts if text]
-    return lines if is_verbose else list(map(_cut, lines))
+        line = f"{prefix}{name}: {notes['summary']}"
+        lines.append(line if is_verbose else _cut(line))
+        for group in groups:
+            if text := "; ".join(notes[key] for key in group if key in notes):
+                is_whole = is_verbose or group == ("checked",)  # the rest would cost another search
+                lines.append(f"    {text}" if is_whole else _cut(f"    {text}"))
+    return lines
 
 
 def _cut(line: str) -> str:

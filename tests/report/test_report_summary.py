@@ -9,13 +9,16 @@ from report_records import raft_record
 from rich.console import Console
 
 from killpoint.properties.history import History, Incident
+from killpoint.properties.judged import Judged
 from killpoint.properties.verdict import Status, Verdict
+from killpoint.report.campaigns.checked import describe_judged
 from killpoint.report.campaigns.stats import Tally, as_json
 from killpoint.report.campaigns.summary import short_summary, summary_table
 from killpoint.report.formatting import format_speed
 from killpoint.sim.faults import Duplicate, Kill, PartialBroadcast
 from killpoint.sim.record import FailoverTime, Record
 from killpoint.sim.schedule import Inject
+from killpoint.testing.summary import describe_explored
 
 RECORDS = [raft_record(seed=seed, until=1.6, violation=seed == 3) for seed in range(4)]
 
@@ -335,3 +338,11 @@ def test_a_pass_counts_its_exceptions_and_an_unknown_verdict_lists_them():
         out = StringIO()
         Console(file=out, width=200).print(short_summary(tally))
         assert expected in out.getvalue()
+
+
+def test_a_pass_shows_all_checks_with_the_users_own_first():
+    own = [f"balance_of_account_{number}_is_positive" for number in range(8)]
+    judged = dict.fromkeys(["NoCrash", "Linearizable(Register)", *own], Judged(1, "run"))
+    _, line = describe_explored([("test", {"summary": "", "checked": describe_judged(judged)})], is_verbose=False)
+    assert line.startswith(f"    Checked: {own[0]} (1 run)")
+    assert line.endswith("Linearizable(Register) (1 run)")

@@ -88,6 +88,10 @@ class TimeLimit:
         self._next_look = now + left
         return left <= 0
 
+    def describe(self) -> str:
+        """Return the limit with its clock, such as `60 s of CPU time`."""
+        return f"{self.seconds:g} s of {'CPU' if self.counts_cpu else 'wall'} time"
+
     def describe_cap(self) -> str:
         """Return a clause that says that wall time has counted in place of CPU time, or "" if it has not."""
         wall, cpu = self.wall_seconds, self._measure_cpu()

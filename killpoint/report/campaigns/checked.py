@@ -5,11 +5,14 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from difflib import get_close_matches
 
+from ... import properties
 from ...properties._support.phrases import join_first
 from ...properties.judged import Judged, Need
 from ..formatting import clean, format_count
 
 __all__ = ["describe_guesses", "describe_idle", "describe_judged", "describe_unmet"]
+
+_BUILT_IN = frozenset({*properties.__all__, "NoHang"})
 
 _WITH_UNITS = 10
 """The most properties whose counts are shown with their units.  The JSON summary has all units."""
@@ -25,7 +28,8 @@ def describe_guesses(effects: Mapping[str, str]) -> str:
 
 
 def describe_judged(judged: Mapping[str, Judged]) -> str:
-    """Return `Checked: NoCrash (12 program starts), ...`, or "" if there is no property."""
+    """Return `Checked: NoCrash (12 program starts), ...` with the user's own checks first, or "" if there is no property."""
+    judged = dict(sorted(judged.items(), key=lambda entry: entry[0].partition("(")[0] in _BUILT_IN))
     if len(judged) > _WITH_UNITS:
         parts = [f"{clean(name, 80)} {each.count:,}" for name, each in judged.items()]
     else:
