@@ -228,7 +228,8 @@ def run_into_results(options: Namespace, scenario: type[Scenario], seconds: floa
         report.tally.is_strict = options.strict
         report.tally.cap_note = cap_note
         if is_late and not interrupt:
-            report.tally.given_doubts += [*state.doubt_unfinished(), *doubt_few_schedules(report.tally.schedules, limit.start_another(seconds))]
+            few = doubt_few_schedules(report.tally.schedules, limit.start_another(seconds))
+            report.tally.given_doubts += [*state.doubt_unfinished(), *few]
         if not interrupt and len(report.seeds) == 1:  # each seed has its own list
             complete_single_faults(options, scenario, report.tally)
         save_doubts(options, scenario, report.tally, is_whole=not interrupt)

@@ -139,6 +139,7 @@ _KEPT = {
     "units:": "keeps only the unsynced changes numbered {}",
 }
 
+_MESSAGE_POINTS = {"send": "send", "deliver": "incoming message"}
 _DISK_CALLS = {"": "disk operation", "write": "write to a file", "append": "append to a file", "fsync_directory": "fsync of a directory"}
 
 _FLOOD = 50
@@ -381,8 +382,8 @@ def _describe_boundary(boundary: Boundary) -> str:
     host = "any host" if boundary.host == "any" else boundary.host
     where = f"when {host} reaches {boundary.event} the {_ordinal(boundary.ordinal)} time"
     kind, _, call = boundary.event.partition(":")
-    if kind == "disk":
-        name = _DISK_CALLS.get(call, call)
+    if kind == "disk" or boundary.event in _MESSAGE_POINTS:
+        name = _MESSAGE_POINTS.get(boundary.event) or _DISK_CALLS.get(call, call)
         where = f"just before {host}'s {_ordinal(boundary.ordinal) if boundary.ordinal > 1 else 'next'} {name}"
     return f"{where} in phase {boundary.phase}" if boundary.phase else where
 

@@ -524,7 +524,9 @@ def test_a_hang_that_only_a_probe_shows_ends_with_that_call_and_its_wait():
 
     text = report(with_host(stuck, properties=(), recovery_time=5), PUT, Inject(1.0, faults.Kill("db", duration=0.1)))
     ending = " ".join(text.partition("db  restarts")[2].split())
-    assert re.search(r"in the check for hangs has an unknown outcome: .* <- stalls .* c\d > db .* no answer .* waits at `await ", ending)
+    assert re.search(
+        r"in the check for hangs has an unknown outcome: .* <- stalls .* c\d > db .* no answer .* waits at `(return )?await ", ending
+    )
 
 
 def test_a_stall_under_a_lasting_fault_shows_the_send_that_blocks():
@@ -552,7 +554,33 @@ def test_a_stall_under_a_lasting_fault_shows_the_send_that_blocks():
     scenario = with_host(writer, hosts={"db": writer, "reader": reader}, **settings)
     schedule = Schedule("test", 1, (PUT, Inject(0.2, faults.Pause("reader", duration=1000))), keeps_fault=True)
     lines = explain_failure(run(schedule, scenario), scenario).lines("Timeline")
-    assert "db  waits at `feed.sendall(bytes(200_000))`" in lines[-1]
+    assert re.search(r"Waiting at \S+ +\S+publish on db: +feed.sendall", " ".join(lines))
+    assert "waits at `" in lines[-1]
+
+
+def test_a_stall_shows_the_wait_and_the_error_of_its_call_and_not_the_wait_of_an_idle_task():
+    async def leaky(host):
+        async def serve(message):
+            try:
+                with trio.fail_after(0.5):
+                    await trio.sleep(host.incarnation - 1)  # after a restart, it always times out
+            except trio.TooSlowError:
+                return
+            message.reply(None)
+
+        async def tick():
+            for _ in range(10_000):
+                await trio.sleep(7)
+
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(tick)
+            while True:
+                nursery.start_soon(serve, await host.receive())
+
+    text = " ".join(report(with_host(leaky, properties=(), recovery_time=5), PUT, Inject(1.0, faults.Kill("db", duration=0.1))).split())
+    assert re.search(r"<- stalls .* waits at `.* db catches TooSlowError", text)
+    assert "sleep(7)" not in text.partition("Timeline")[2]
+    assert not re.search(r"Waiting at \S+ \S*tick", text)
 
 
 def test_a_normal_disconnect_and_the_warnings_of_a_start_have_no_row():

@@ -80,22 +80,17 @@ class HttpRequest:
     Attributes:
         sent: The send of its first segment.
         call: The index of the event that invoked the client's open call, or None if the sender is not a client.
-        events: The indices of the sends and deliveries of its data.
         answered: The index of the first delivery of its final response.
         closed: The index of the event at which either side closed the connection.
         attempt: Its number among equal requests, from 1.  All before it had failed or were unanswered.
-        is_resent: Whether another attempt follows.
     """
 
     sent: TraceEvent
     call: int | None
-    events: list[int] = field(default_factory=list)
     request: _Message = field(default_factory=_Message)
     response: _Message = field(default_factory=_Message)
-    has_arrived: bool = False
     answered: int | None = None
     closed: float = inf
-    is_resent: bool = False
     attempt: int = 1
 
     @property
@@ -126,7 +121,6 @@ def read_http_requests(events: Sequence[TraceEvent]) -> list[HttpRequest]:
         key = request.sent.host, request.call or request.sent.detail["to"], request.text
         previous = latest.get(key)
         if previous is not None and _has_failed(previous, request.sent):
-            previous.is_resent = True
             request.attempt = previous.attempt + 1
         latest[key] = request
     return reader.requests
@@ -157,8 +151,6 @@ class _Reader:
             self._open.pop(event.cause, None)
         elif event.kind == "deliver" and event.cause in self._sends:
             request, is_response = self._sends[event.cause]
-            request.events.append(event.index)
-            request.has_arrived = True
             if is_response and request.answered is None:
                 request.answered = event.index
         elif event.kind == "send" and isinstance(segment, TracedSegment) and not isinstance(segment, ServerSegment):
@@ -188,7 +180,6 @@ class _Reader:
         request = self._latest.get(route[::-1] if is_response else route)
         if request is None:
             return
-        request.events.append(event.index)
         if is_new:
             self._ends[route] = segment.sequence + segment.size
             (request.response if is_response else request.request).add(segment)

@@ -6,7 +6,7 @@
 | `context.py` | the failing run, and what the other modules derive from it |
 | `facts.py`, `places.py`, `excerpt.py` | trace the code, and state where it raised or waited |
 | `steps.py` | give each step of a host its cause, and its reason for being shown |
-| `effects.py`, `roles.py`, `statements.py`, `functions.py` | the changes, the statements and the functions of those steps |
+| `effects.py`, `roles.py`, `statements.py`, `swallowed.py`, `functions.py` | the parts of those steps |
 | `details.py` | the further steps of the long form that need no traced code |
 | `timeline.py` | join equal steps, and rank them |
 | `stalls.py` | end a stall with one failing call |

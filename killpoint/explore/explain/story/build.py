@@ -65,7 +65,7 @@ def build_story(record: Record, scenario: type[Scenario], stop: Callable[[], boo
         notes += (_OTHER_PLACES.format(describe_mismatch(other)),)
     told = replace(told, notes=notes, exceptions=found.exceptions, places=found.places)
     told = replace(told, requests=found.requests, other_requests=found.other_requests, request_notes=found.request_notes)
-    return add_actions(record, add_stalled_call(told, record, scenario, stop), limit)
+    return add_actions(record, add_stalled_call(told, record, scenario, traced.inquiry if traced else None, stop), limit)
 
 
 def _build_rows(record: Record, scenario: type[Scenario], stop: Callable[[], bool], limit: RowLimit, traced: TracedRun | None) -> Story:

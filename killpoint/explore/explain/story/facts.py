@@ -5,20 +5,22 @@ from __future__ import annotations
 import sys
 from collections import Counter
 from collections.abc import Callable
+from math import inf
 from types import FrameType, TracebackType
 from typing import NamedTuple
 
 from ....report.failures.story import SourceLine
 from ....report.formatting import seconds
-from ....sim.record import Record
+from ....sim.record import DEATHS, Record
 from ....sim.recording.trace import TraceEvent
 from ....sim.scenario import Scenario
 from ..changes.tracer import Call, Function
 from ..questions.question import Question
 from ..spans.choice import list_wanted_events
 from ..spans.recorder import SpanInquiry, find_task_origin
+from ..spans.span import Span
 
-__all__ = ["FactInquiry", "Site", "Visit"]
+__all__ = ["FactInquiry", "Site", "Stay", "Visit"]
 
 _MOST_CALLS, _MOST_STEPS = 500_000, 500_000
 """The calls and the lines that are traced after the hosts' starts.  Each limit takes a few seconds."""
@@ -45,6 +47,26 @@ class Visit(NamedTuple):
     step: int
 
 
+class Stay(NamedTuple):
+    """The time that a call has spent at one line for a `cause`.  It `began` after the event `index`, as the run's line number `order`."""
+
+    cause: Span
+    call: Call
+    line: int
+    index: int
+    order: int
+    began: float
+    ended: float = inf
+
+
+def _is_unanswered(stay: Stay) -> bool:
+    """Return False for a handler that had already answered, and for a client that has waited only for an answer that came."""
+    if stay.cause.answer is not None:
+        return stay.cause.answer.time > stay.began
+    sent = [step for step in stay.cause.walk() if step.kind == "request" and stay.began <= step.time < stay.ended]
+    return stay.cause.kind != "call" or not sent or sent[-1].answer is None or sent[-1].answer.time > stay.ended
+
+
 class FactInquiry(SpanInquiry):
     """Traces a failing run until the event `end`.
 
@@ -62,6 +84,8 @@ class FactInquiry(SpanInquiry):
         self.raised: dict[tuple[Function, int, str], Visit] = {}
         self.waits: set[SourceLine] = set()
         self.origins: dict[tuple[str, str], list[SourceLine]] = {}
+        self._stays: list[Stay] = []
+        self._lines: dict[Call, Stay] = {}
         self._steps: Counter[int] = Counter()
         self._calls_by_phase: Counter[bool] = Counter()
         self._steps_by_phase: Counter[bool] = Counter()
@@ -88,6 +112,7 @@ class FactInquiry(SpanInquiry):
     def step(self, frame: FrameType, call: Call) -> None:
         """Record a line of a subject."""
         super().step(frame, call)
+        self._end_stay(call)
         is_start = self.is_starting(call.host)
         if self._steps_by_phase[is_start] >= _MOST_STEPS:
             call.wants_lines &= bool(call.state) or self.is_near or is_start  # a main loop begins in the start
@@ -95,6 +120,23 @@ class FactInquiry(SpanInquiry):
             self._steps_by_phase[is_start] += 1
             self._steps[call.number] += 1
             self.ran[call.function, frame.f_lineno, call.host] = Visit(call, self.tracer.world.now, self._steps[call.number])
+            world, order = self.tracer.world, self._steps_by_phase.total()
+            self._lines[call] = Stay(self.causes.find_current(), call, frame.f_lineno, world.event_log.index, order, world.now)
+
+    def _end_stay(self, call: Call) -> None:
+        stay = self._lines.pop(call, None)
+        if stay is not None and stay.began < self.tracer.world.now:
+            self._stays.append(stay._replace(ended=self.tracer.world.now))
+
+    def find_wait(self, invoked: int, ended: float) -> Stay | None:
+        """Return the last line at which a task has worked for a client's call for half of that call's time, or None."""
+        found = []
+        for stay in (*self._stays, *self._lines.values()):
+            call = stay.cause.list_causes()[-1]
+            is_long = 2 * (min(stay.ended, ended) - stay.began) > ended - call.time
+            if (call.kind, call.index) == ("call", invoked) and is_long and _is_unanswered(stay):
+                found.append(stay)
+        return max(found, key=lambda stay: stay.order, default=None)
 
     def fail(self, frame: FrameType, call: Call, error: BaseException, link: TracebackType | None) -> None:
         """Record the visit that an exception has reached."""
@@ -104,6 +146,7 @@ class FactInquiry(SpanInquiry):
 
     def leave(self, frame: FrameType, call: Call, result: object, *, raised: bool) -> None:
         """Keep the origin of a task that an exception ends."""
+        self._end_stay(call)
         if raised and call.parent is None and call.state and call.host not in self.processes:
             flight = call.state[-1].flight
             if flight is not self._ending:  # the same exception may also end the tasks that await this one
@@ -115,6 +158,9 @@ class FactInquiry(SpanInquiry):
         """End the tracing when asked to."""
         if self._stop():
             self.tracer.is_over = self.is_cut = True
+        if event.kind in DEATHS:
+            for call in [call for call in self._lines if call.host == event.host]:
+                self._end_stay(call)
         super().event(event)
 
     def look_at_end(self) -> None:

@@ -5,13 +5,14 @@ The calls that prove a hang are often probes.  They follow the run and are not i
 
 from __future__ import annotations
 
+import linecache
 from collections.abc import Callable, Iterator
 from math import inf
 
 from msgspec.structs import replace
 
 from ....properties.history import Operation
-from ....report.failures.story import Story, StoryRow
+from ....report.failures.story import CodePlace, SourceLine, Story, StoryRow
 from ....report.formatting import call_text, clean
 from ....sim.base.run_options import Horizon, RunOptions
 from ....sim.record import Record, is_stall
@@ -23,8 +24,9 @@ from ..annotate import find_end
 from ..questions.question import Question, QuestionError
 from ..spans.rows import Formatter
 from ..spans.span import Span
-from .facts import FactInquiry
+from .facts import FactInquiry, Stay
 from .functions import SourceChooser
+from .swallowed import describe_error
 
 __all__ = ["add_stalled_call", "find_stalled_call"]
 
@@ -43,19 +45,42 @@ def find_stalled_call(record: Record) -> Operation | None:
     return call
 
 
-def add_stalled_call(story: Story, record: Record, scenario: type[Scenario], stop: Callable[[], bool]) -> Story:
-    """Return the story with a failing call of the recovery phase if its evidence has none, and with the wait of that call."""
+def add_stalled_call(
+    story: Story, record: Record, scenario: type[Scenario], inquiry: FactInquiry | None, stop: Callable[[], bool]
+) -> Story:
+    """Return the story with a failing call of the recovery phase if its evidence has none, and with the wait of that call.
+
+    `inquiry` has traced the run, if it is given.
+    """
     call = find_stalled_call(record)
     rows: list[StoryRow] = []
-    if call is not None:
-        time, index = call.completed_at or record.ended, find_end(record, call)
-    elif is_stall(record) and not stop() and (rows := _trace_failing_call(record, scenario, stop)):
-        time, index = rows[0].ended or rows[-1].time, rows[0].index
-    else:
-        return story
-    for place in [place for place in story.places if place.kind == "stall"][:1]:
-        rows.append(StoryRow(time, index, place.host, "wait", clean(f"waits at `{place.statement}`"), sources=(place.source,)))
-    return replace(story, rows=(*story.rows, *rows))
+    wait = None
+    if call is not None and inquiry is not None:
+        wait = inquiry.find_wait(call.invoked, record.ended if call.completed_at is None else call.completed_at)
+    elif call is None and is_stall(record) and not stop():
+        rows, wait = _trace_failing_call(record, scenario, stop)
+    if wait is None:
+        return replace(story, rows=(*story.rows, *rows), places=_drop_waits(story.places) if rows else story.places)
+    source = wait.call.function.locate(wait.line)
+    text = clean(f"waits at `{linecache.getline(source.file, source.line).strip()}`")
+    index = rows[0].index if rows else wait.index + 1  # after the request that the line sends
+    row = StoryRow(wait.began, index, wait.call.host, "wait", text, sources=(source,), stack=() if rows else (source,))
+    return replace(story, rows=(*story.rows, *rows, row), places=_drop_unrelated_waits(story, record, source))
+
+
+def _drop_unrelated_waits(story: Story, record: Record, wait: SourceLine) -> tuple[CodePlace, ...]:
+    """Return the places without the stacks of a stall, if those neither have the call's `wait` nor wait for anything on their host.
+
+    The evidence lists the waits of every host that got a message, such as the `accept` of an idle server.
+    """
+    frames = record.failure.evidence.frames if record.failure and record.failure.evidence else ()
+    if any(frame.awaits != "other" or (frame.file, frame.line) == (wait.file, wait.line) for frame in frames):
+        return story.places
+    return _drop_waits(story.places)
+
+
+def _drop_waits(places: tuple[CodePlace, ...]) -> tuple[CodePlace, ...]:
+    return tuple(place for place in places if place.kind not in ("stall", "other stall", "caller"))
 
 
 class _ProbeInquiry(FactInquiry):
@@ -77,20 +102,20 @@ class _ProbeInquiry(FactInquiry):
         super().event(event)
 
 
-def _trace_failing_call(record: Record, scenario: type[Scenario], stop: Callable[[], bool]) -> list[StoryRow]:
-    """Return the rows of the last call that has failed when the first round of probes fails.  Cost: one traced run."""
+def _trace_failing_call(record: Record, scenario: type[Scenario], stop: Callable[[], bool]) -> tuple[list[StoryRow], Stay | None]:
+    """Return the rows and the wait of the last call that has failed when the first round of probes fails.  Cost: one traced run."""
     assert record.failure is not None
     assert record.failure.evidence is not None
     inquiry = _ProbeInquiry(record, stop)
     try:
         traced = inquiry.trace(record, scenario, probes=True)
     except QuestionError:
-        return []
+        return [], None
     since = max(record.failure.evidence.events, default=0)
     calls = {span.index: span for span in inquiry.causes.spans if span.kind == "call" and span.index > since}
     ends = [event for event in inquiry.events if event.kind == "complete" and event.detail["outcome"] != "ok" and event.cause in calls]
     if traced.digest != record.digest or not ends:
-        return []
+        return [], None
     end = ends[-1]
     call = calls[end.cause or 0]
     assert call.event is not None
@@ -110,7 +135,12 @@ def _trace_failing_call(record: Record, scenario: type[Scenario], stop: Callable
             count = latest.pop(key).count + 1 if key in latest else 1
             step = StoryRow(request.time, index, request.sender, "request", key[2], (request.host,), key[3], count=count)
             latest[key] = replace(step, sources=chooser.choose(request.stack))
-    return [row, *list(latest.values())[-_REQUESTS:]]
+    steps = list(latest.values())[-_REQUESTS:]
+    for flight, cause, _ in inquiry.errors.values():
+        is_own = not flight.is_internal() and not flight.is_ordinary() and issubclass(flight.kind, Exception)
+        if is_own and cause.list_causes()[-1] is call and cause.host != call.host and flight.index < end.index:
+            steps.append(replace(describe_error(flight), index=index, stack=()))
+    return [row, *steps], inquiry.find_wait(call.index, end.time)
 
 
 def _list_requests(cause: Span) -> Iterator[Span]:

@@ -26,7 +26,7 @@ from ....sim.recording import is_error_row
 from ....sim.recording.trace import TraceEvent
 from ..changes.recorder import Change, Decision, Effect, Output
 from ..items import count_words
-from ..questions.errors import Flight, list_new_errors
+from ..questions.errors import list_new_errors
 from ..spans.span import Span
 from ..wrong_answer import find_wrong_answer, locate_wrong_answer
 from .context import Context
@@ -36,6 +36,7 @@ from .functions import SourceChooser
 from .places import TracedRun
 from .roles import describe_role_changes
 from .statements import is_write, list_statements
+from .swallowed import describe_error, is_disconnect, is_swallowed
 
 __all__ = ["RARE", "Reason", "Step", "StepFinder"]
 
@@ -123,12 +124,6 @@ def _repeats_call(request: Span) -> bool:
     """Return True for the only request of a call, whose row already has its items."""
     cause = request.cause
     return cause is not None and cause.kind == "call" and sum(step.kind == "request" for step in cause.walk()) == 1
-
-
-def _is_disconnect(flight: Flight, cause: Span) -> bool:
-    """Return True if a handler has caught the end of its stream after it had answered the last request."""
-    is_end = issubclass(flight.kind, EOFError) or flight.row.kind == "EndOfStream"
-    return is_end and flight.is_caught and cause.answer is not None and cause.answer.index <= flight.index
 
 
 class StepFinder:
@@ -406,28 +401,16 @@ class StepFinder:
         kinds = {(flight.row.kind, flight.row.origin): flight for flight in list_new_errors(traced.inquiry, traced.record)}
         for flight, cause, stack in traced.inquiry.errors.values():
             kind = kinds.get((flight.row.kind, flight.row.origin))
-            if kind is None or not self._is_swallowed(flight) or _is_disconnect(flight, cause):
+            if kind is None or not is_swallowed(flight, self._context.clients) or is_disconnect(flight, cause):
                 continue
             is_background = cause.list_causes()[-1].kind != "call" and flight is kind and flight.index > self._context.first_action
             if not (self._is_related(cause) or flight.ends_loop or is_background):
                 continue
-            error = f"{flight.row.kind}: {flight.row.message}" if flight.row.message else flight.row.kind
-            verb = "raises" if flight.end.action == "escaped from" else "catches"
-            text = f"{verb} {error}{', and its loop ends' if flight.ends_loop else ''}"
-            sources = tuple({line.function: line for line in (flight.row.origin, flight.end.source) if line is not None}.values())
-            row = StoryRow(flight.row.time, flight.index, flight.row.host, "error", text, sources=sources, stack=sources[:1])
+            row = describe_error(flight)
             # A server or a pool handles many exceptions in tasks of its own, mostly those of peers that have left.
             is_routine = all(is_installed(line.file) for line in stack) and flight.is_caught and not flight.ends_loop
             step = Span("error", cause.host, row.time, row.index, cause)
             yield self._make_step(Reason.TREE if is_routine else Reason.ERROR, row, step)
-
-    def _is_swallowed(self, flight: Flight) -> bool:
-        """Return False for an exception that ends a call, and for one that a package catches in the function that raised it."""
-        if flight.ends_loop:
-            return True
-        if flight.end.action == "escaped from":
-            return flight.row.host not in self._context.clients
-        return not flight.is_replaced and not (flight.is_internal() and len(flight.stack) == 1)
 
     def _find_logs(self) -> Iterator[Step]:
         """Yield the logged errors and warnings, and the last lines that the program itself has logged."""
