@@ -47,7 +47,7 @@ if TYPE_CHECKING or _IS_SUPPORTED:
     _UNCHECKED = pytest.StashKey[list[str]]()
     _EXTENDED = pytest.StashKey[object]()
     _TIMER = pytest.StashKey[Any]()
-    _JOBS = pytest.StashKey[int]()
+    _JOBS = pytest.StashKey[int | None]()
     _NEARBY = pytest.StashKey[tuple[object, dict[object, int]]]()
     _ALARM_REPEATS = pytest.StashKey[bool]()
 else:
@@ -115,8 +115,12 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     add("--killpoint-profile", choices=_PROFILES, help="schedules per test: 25, 150 to 1,000 within a minute, or 5,000")
     add("--killpoint-replay", type=Path, metavar="FILE", help="run only this schedule in the selected test")
     add("--killpoint-strict", action="store_true", help="fail a test on any doubt that is not waived")
-    add("--killpoint-jobs", metavar="N", help="run each machine's schedules in N processes, or `auto` for all cores (default: 1)")
-    parser.addini("killpoint_jobs", "the default of --killpoint-jobs", default="1")
+    add(
+        "--killpoint-jobs",
+        metavar="N",
+        help="run each machine's schedules in N processes, or `auto` (default: auto under a time limit, else 1)",
+    )
+    parser.addini("killpoint_jobs", "the default of --killpoint-jobs", default="")
     parser.addini("killpoint_strict", "always apply --killpoint-strict", type="bool", default=False)
 
     add = parser.getgroup("killpoint-advanced", "advanced options of Killpoint", after="killpoint").addoption
@@ -163,7 +167,8 @@ def pytest_configure(config: pytest.Config) -> None:
         raise pytest.UsageError(f"--killpoint-examples: {examples} is not a positive number")
 
 
-def _count_jobs(config: pytest.Config) -> int:
+def _count_jobs(config: pytest.Config) -> int | None:
+    """Return the number of jobs that the user has asked for, or None."""
     name, given = "--killpoint-jobs", config.getoption("killpoint_jobs")
     if given is None:
         name = "killpoint_jobs"
@@ -171,14 +176,20 @@ def _count_jobs(config: pytest.Config) -> int:
             given = config.getini(name)
         except TypeError:  # pytest's own TOML tables allow only one type for a setting
             raise pytest.UsageError(f'{name} must be a string, such as "4" or "auto"') from None
+        if given == "":
+            return None
     if given == "auto":
-        from killpoint.cli.cores import count_usable_cores
-
-        return min(count_usable_cores(), _MOST_JOBS)
+        return _count_cores()
     with suppress(TypeError, ValueError):
         if 1 <= int(given) <= _MOST_JOBS:
             return int(given)
     raise pytest.UsageError(f"{name}: {given!r} is not a number of processes; give 1 to {_MOST_JOBS}, or auto")
+
+
+def _count_cores() -> int:
+    from killpoint.cli.cores import count_usable_cores
+
+    return min(count_usable_cores(), _MOST_JOBS)
 
 
 def _load_requested_parts(config: pytest.Config) -> None:
@@ -384,7 +395,8 @@ def _collect_options(item: pytest.Item) -> dict[str, Any]:
         "clusters": [],
         "tell": lambda line: _print_line(config, line),
         "notes": {},
-        "jobs": config.stash[_JOBS],
+        "jobs": config.stash[_JOBS] or 1,
+        "count_timed_jobs": _count_cores if config.stash[_JOBS] is None and sys.platform == "linux" else None,
         "fixtures": tuple(getattr(item, "fixturenames", ())),
         "has_terminal": bool(getattr(config.pluginmanager.get_plugin("terminalreporter"), "isatty", False)),
         "extend_timeout": lambda: _restart_timer(item),

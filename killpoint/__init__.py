@@ -37,7 +37,9 @@ if TYPE_CHECKING:
     from .sim.host import Disk, Host, Message
     from .sim.interpose.escapes import EscapeError
     from .sim.scenario import Client, Failed, Scenario, ScenarioError, Unknown, any_key, earlier, operation, planted, set_up, unique
+    from .sim.scenario.file_view import FileView
     from .sim.scenario.key_theft import KeyTheft
+    from .sim.scenario.thief_host import Thief
     from .sim.scenario.transactions import transactions
     from .sim.schedule import Boundary, Call, Inject, Load, Noise, Schedule, Trigger
     from .sim.session import Session
@@ -61,6 +63,7 @@ __all__ = [
     "Drill",
     "EscapeError",
     "Failed",
+    "FileView",
     "Host",
     "Inject",
     "KeyTheft",
@@ -78,6 +81,7 @@ __all__ = [
     "Schedule",
     "ScheduleError",
     "Session",
+    "Thief",
     "Trigger",
     "Unknown",
     "UnknownScenarioError",
@@ -129,6 +133,8 @@ _HOMES = {
     "sim.schedule": ("Boundary", "Call", "Inject", "Load", "Noise", "Schedule", "Trigger"),
     "sim.session": ("Session",),
     "sim.scenario.key_theft": ("KeyTheft",),
+    "sim.scenario.file_view": ("FileView",),
+    "sim.scenario.thief_host": ("Thief",),
     "sim.scenario.transactions": ("transactions",),
     "testing.cluster": ("Cluster",),
     "testing.machines.cluster_machine": ("ClusterMachine",),

@@ -27,7 +27,7 @@ from .properties.linearizability.linearizations import orders_of
 from .properties.models.attempts import mark_all_rejections
 from .properties.models.independent import Independent
 from .properties.specification import Specification, SpecificationError
-from .properties.verdict import Status, Verdict
+from .properties.verdict import Status, Verdict, select_for
 from .properties.workloads import Workload
 from .report.diagrams.history import history_html
 from .report.diagrams.history_still import history_still
@@ -115,12 +115,12 @@ def draw(
     if isinstance(model, GraphProperty):
         return Picture.of(Examined(check(history, model, PATIENCE if timeout is None else timeout), history, operations), title)
     if isinstance(model, Workload):
-        return Picture.of(Examined(model._kp_learn_recovery(history).judge(operations), history, operations), title)
+        return Picture.of(Examined(model._kp_learn_recovery(history).judge(history.client_calls), history, operations), title)
     if not isinstance(model, Linearizable | Isolation):
         specification, operations = as_meant(model, mark_all_rejections(model, operations), keys=history.keyed)
         model = Linearizable(specification)
     prop = model
-    checked = [one for one in operations if prop.functions is None or one.function in prop.functions]
+    checked = [one for one in select_for(prop, operations) if prop.functions is None or one.function in prop.functions]
     if isinstance(prop, Isolation):
         return Picture.of(Examined(prop.judge(checked), history, checked, workload=prop.workload, level=prop.level), title)
     verdict = prop.judge(checked, _deadline(timeout))

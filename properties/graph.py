@@ -39,10 +39,11 @@ if TYPE_CHECKING:
 __all__ = [
     "HAPPENED_BEFORE",
     "Cycle",
-    "GrowingGraph",
     "HistoryGraph",
     "Node",
     "TraceEventLike",
+    "add_edge",
+    "add_trace",
     "causal_past",
     "causal_words",
     "copy_subgraph",
@@ -94,49 +95,22 @@ def history_graph(operations: Iterable[Operation], trace: Iterable[TraceEventLik
     """
     graph = empty_graph()
     _add_operations(graph, sorted(operations, key=lambda operation: operation.invoked))
-    _add_trace(graph, trace, {})
+    add_trace(graph, trace, {})
     return graph
 
 
-class GrowingGraph:
-    """The graph of a run in progress, with its events.  An update adds only the new events."""
-
-    def __init__(self) -> None:
-        self._graph = empty_graph()
-        self._length = 0
-        self._latest: dict[str, int] = {}
-        self._reads: list[tuple[Node, Node, str]] = []
-
-    def update(self, history: History) -> HistoryGraph:
-        """Return a read-only view of the graph of `history`, which must continue the history of the last update."""
-        if len(history) > self._length:
-            # A later write of the same value makes the source of a read ambiguous.
-            for read in self._reads:
-                if self._graph.has_edge(*read):
-                    self._graph.remove_edge(*read)
-            self._reads = _add_operations(self._graph, history.operations)
-            _add_trace(self._graph, history_events(history, self._length), self._latest)
-            self._length = len(history)
-        return self._graph.copy(as_view=True)
-
-
-def _add_operations(graph: HistoryGraph, operations: Sequence[Operation]) -> list[tuple[Node, Node, str]]:
-    """Add or update the operations, which are in invocation order.  Return the `reads-from` edges."""
-    new = {operation.id for operation in operations if ("operation", operation.id) not in graph}
+def _add_operations(graph: HistoryGraph, operations: Sequence[Operation]) -> None:
+    """Add the operations, which are in invocation order."""
     latest: dict[str, int] = {}
     for operation in operations:
         graph.add_node(("operation", operation.id), operation=operation)
-        if operation.id in new and operation.process in latest:
-            _add_edge(graph, ("operation", latest[operation.process]), ("operation", operation.id), "process")
+        if operation.process in latest:
+            add_edge(graph, ("operation", latest[operation.process]), ("operation", operation.id), "process")
         latest[operation.process] = operation.id
     for earlier, later in _find_real_time_edges(operations):
-        if later.id in new:
-            _add_edge(graph, ("operation", earlier.id), ("operation", later.id), "real-time")
-    reads: list[tuple[Node, Node, str]] = []
+        add_edge(graph, ("operation", earlier.id), ("operation", later.id), "real-time")
     for write, read in (*_pair_reads_with_writes(operations, "write", "read"), *_pair_gets_with_puts(operations)):
-        reads.append((("operation", write.id), ("operation", read.id), "reads-from"))
-        _add_edge(graph, *reads[-1])
-    return reads
+        add_edge(graph, ("operation", write.id), ("operation", read.id), "reads-from")
 
 
 def empty_graph() -> HistoryGraph:
@@ -181,26 +155,27 @@ def write_graphml(graph: HistoryGraph, path: str | Path) -> None:
     write_unmasked(path, [graphml(graph)])
 
 
-def _add_edge(graph: HistoryGraph, earlier: Node, later: Node, kind: str) -> None:
+def add_edge(graph: HistoryGraph, earlier: Node, later: Node, kind: str) -> None:
+    """Add an edge whose key is its kind."""
     graph.add_edge(earlier, later, key=kind, kind=kind)
 
 
-def _add_trace(graph: HistoryGraph, trace: Iterable[TraceEventLike], latest: dict[str, int]) -> None:
+def add_trace(graph: HistoryGraph, trace: Iterable[TraceEventLike], latest: dict[str, int]) -> None:
     """Add events, and update `latest`, the index of each host's last event."""
     for event in trace:
         node: Node = ("event", event.index)
         graph.add_node(node, event=event)
         if event.host is not None:
             if event.host in latest:
-                _add_edge(graph, ("event", latest[event.host]), node, "program")
+                add_edge(graph, ("event", latest[event.host]), node, "program")
             latest[event.host] = event.index
         if event.cause is not None and ("event", event.cause) in graph:
-            _add_edge(graph, ("event", event.cause), node, "cause")
+            add_edge(graph, ("event", event.cause), node, "cause")
         number = event.detail.get("operation")
         if event.kind in ("invoke", "complete") and isinstance(number, int) and ("operation", number) in graph:
             operation: Node = ("operation", number)
             first, second = (node, operation) if event.kind == "invoke" else (operation, node)
-            _add_edge(graph, first, second, event.kind)
+            add_edge(graph, first, second, event.kind)
 
 
 def _find_real_time_edges(operations: Sequence[Operation]) -> Iterator[tuple[Operation, Operation]]:
@@ -393,7 +368,7 @@ def causal_past(graph: HistoryGraph, *ends: Node) -> HistoryGraph:
     part.add_nodes_from((found, data) for found, data in graph.nodes(data=True) if found in past)
     for earlier, later, data in causal.edges(data=True):
         if earlier in past and later in past:
-            _add_edge(part, earlier, later, data["kind"])
+            add_edge(part, earlier, later, data["kind"])
     return part
 
 

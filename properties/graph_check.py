@@ -18,7 +18,7 @@ from .history import History, Operation, Value, render
 from .invariants.safety import NoDuplicates
 from .invariants.selectors import results_of
 from .linearizability.checker import Linearizable
-from .verdict import Evidence, Property, Status, Verdict
+from .verdict import Evidence, Property, Status, Verdict, select_for
 
 __all__ = ["GraphCheck", "check_on_graph", "find_duplicate"]
 
@@ -79,6 +79,7 @@ def _report_unsupported(verdict: Verdict) -> GraphCheck:
 
 def _confirm_in_graph(prop: Property, verdict: Verdict, history: History) -> GraphCheck:
     evidence = verdict.evidence or Evidence("")
+    history = History.simulated(select_for(prop, history))
     try:
         if isinstance(prop, NoDuplicates) and _inherits_verdict_methods(prop, NoDuplicates, "start"):
             graph = graph_of(history, events=prop.observed is not None)

@@ -8,12 +8,11 @@ get more fields.  An event that needs more is therefore an instance of a subclas
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from itertools import islice
 from typing import Any, Protocol
 
 from .history import Complete, Event, History, Incident, Invoke, Observe, Value, clients_of, render
 
-__all__ = ["TraceEventLike", "describe_event", "history_events", "merge_events"]
+__all__ = ["TraceEventLike", "describe_event", "history_events", "make_graph_event", "merge_events"]
 
 
 class TraceEventLike(Protocol):
@@ -105,20 +104,23 @@ def _get_public_fields(event: Event, base: type[Event]) -> dict[str, Any]:
     return {name: getattr(event, name) for name in base.__struct_fields__}
 
 
-def history_events(history: History, start: int = 0) -> Iterator[TraceEventLike]:
-    """Yield the events of a history for its graph, from the position `start`."""
+def history_events(history: History) -> Iterator[TraceEventLike]:
+    """Yield the events of a history for its graph."""
     clients = clients_of(history.operations)
-    for event in islice(history, start, None):
+    for event in history:
         if isinstance(event, Observe | Incident):
             yield event
-            continue
-        host = clients.get(event.process, event.process)
-        fields = _get_public_fields(event, Invoke if isinstance(event, Invoke) else Complete)
-        detail = {name: value for name, value in fields.items() if name not in ("index", "time")}
-        if isinstance(event, Invoke):
-            yield GraphInvoke(**fields, host=host, detail=detail)
         else:
-            yield GraphComplete(**fields, host=host, detail=detail, cause=history.operation(event.operation).invoked)
+            yield make_graph_event(event, clients.get(event.process, event.process), history.operation(event.operation).invoked)
+
+
+def make_graph_event(event: Invoke | Complete, host: str, invoked: int) -> TraceEventLike:
+    """Return the graph's form of an event of the operation whose invocation has the index `invoked`."""
+    fields = _get_public_fields(event, Invoke if isinstance(event, Invoke) else Complete)
+    detail = {name: value for name, value in fields.items() if name not in ("index", "time")}
+    if isinstance(event, Invoke):
+        return GraphInvoke(**fields, host=host, detail=detail)
+    return GraphComplete(**fields, host=host, detail=detail, cause=invoked)
 
 
 def merge_events(history: History, trace: Iterable[TraceEventLike]) -> Iterator[TraceEventLike]:

@@ -22,7 +22,7 @@ from dataclasses import dataclass
 from functools import partial, reduce
 from itertools import compress, islice, repeat
 from operator import or_
-from typing import Any, TypeAlias, overload
+from typing import Any, ClassVar, TypeAlias, overload
 
 from .graph import HistoryGraph, Node, TraceEventLike, describe_event, graph_of, operations_of
 from .history import OK, Complete, Event, History, Incident, Invoke, Observe, Operation, render
@@ -78,6 +78,7 @@ class GraphProperty:
     name: str
     events: bool = False
     judges_final_state: bool = False
+    _kp_passes_history_on: ClassVar[bool] = True
 
     def start(self) -> Monitor:
         """Return a monitor that collects a run's events and calls the function at the end."""

@@ -40,6 +40,8 @@ __all__ = [
     "FAIL",
     "INFO",
     "OK",
+    "REVOKE",
+    "THIEF",
     "Complete",
     "Event",
     "History",
@@ -55,6 +57,7 @@ __all__ = [
     "clients_of",
     "equal_with_types",
     "is_refusal",
+    "is_revocation",
     "normalize_event",
 ]
 
@@ -305,6 +308,11 @@ class History(Sequence[Event]):
             self._operations = tuple(_pair_into_operations(self._events))
         return self._operations
 
+    @property
+    def client_calls(self) -> list[Operation]:
+        """The operations without the revocations of a thief."""
+        return [operation for operation in self.operations if not is_revocation(operation)]
+
     def places(self, ids: Iterable[int]) -> dict[int, int]:
         """Map each operation id to its position among all operations, from 0.  For a recorded history, this is the position in the file."""
         wanted = {*ids}
@@ -451,6 +459,18 @@ def operation_of(invoke: Invoke, complete: Complete | None) -> Operation:
 def is_refusal(ending: Complete | Operation) -> bool:
     """Return True if a simulated or real call ended with an exception of its `raises`, whose name is then its result."""
     return ending.outcome is FAIL and ending.error is not None and ending.result == ending.error.partition(":")[0]
+
+
+THIEF, REVOKE = "thief", "revoke"
+"""The process and the function of the operations that a `KeyTheft` scenario adds to the clients' calls."""
+
+
+def is_revocation(item: Event | Operation) -> bool:
+    """Return True for a revocation by the thief of a `KeyTheft` scenario, and for its two events.  Their ids are negative."""
+    if isinstance(item, Observe | Incident):
+        return False
+    number = item.id if isinstance(item, Operation) else item.operation
+    return number < 0 and item.process.partition(".")[0] == THIEF
 
 
 _RENAMED = re.compile(r"(.+)[./]\d+")

@@ -14,12 +14,13 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import Any, Literal, Protocol, get_args, runtime_checkable
+from itertools import filterfalse
+from typing import Any, Literal, Protocol, TypeVar, get_args, runtime_checkable
 
 import msgspec
 
 from ._secrets.masking import mask
-from .history import EVENTS, Event, History, Observe, normalize_event
+from .history import EVENTS, REVOKE, Event, History, Observe, Operation, is_revocation, normalize_event
 
 __all__ = [
     "SERVICE_INCIDENT",
@@ -37,7 +38,9 @@ __all__ = [
     "WaitFrame",
     "flatten_items",
 ]
-__all__ += ["is_about_final_state", "kinds_of", "observations_of", "verdict_of"]
+__all__ += ["has_revoke_method", "is_about_final_state", "kinds_of", "observations_of", "select_for", "takes_revocations", "verdict_of"]
+
+_Item = TypeVar("_Item", bound=Event | Operation)
 
 
 class Status(StrEnum):
@@ -264,6 +267,34 @@ class Property(Protocol):
         ...
 
 
+def takes_revocations(prop: object) -> bool:
+    """Return True if a property gets the revocations of a thief.
+
+    The first of these rules that applies decides:
+
+    1. A monitor of the user's gets the whole history, and so does a property that passes the history on.
+    2. A property with `functions` gets the operations that these name.
+    3. Any other gets revocations if it has a model with a method for them.
+    """
+    is_built_in = str(getattr(getattr(prop, "start", None), "__module__", "")).startswith(f"{__package__}.")
+    if not is_built_in or getattr(prop, "_kp_passes_history_on", False):
+        return True
+    functions = getattr(prop, "functions", None)
+    if functions is not None:
+        return REVOKE in functions
+    return has_revoke_method(getattr(prop, "specification", None))
+
+
+def has_revoke_method(model: object) -> bool:
+    """Return True if a specification, or the plain class that it wraps, has a method for the revocations of a thief."""
+    return callable(getattr(model, REVOKE, None) or getattr(getattr(model, "kind", None), REVOKE, None))
+
+
+def select_for(prop: object, items: Iterable[_Item]) -> Iterable[_Item]:
+    """Return the events or the operations of a history that a property gets."""
+    return items if takes_revocations(prop) else filterfalse(is_revocation, items)
+
+
 def is_about_final_state(prop: Property, monitor: Monitor, violation: Verdict) -> bool:
     """Return True if a violation is of this property, and more time to recover could have prevented it."""
     if violation.name != prop.name:
@@ -288,7 +319,7 @@ def verdict_of(prop: Property, events: Iterable[Event]) -> Verdict:
     """
     monitor = prop.start()
     kinds, names = kinds_of(monitor), observations_of(monitor)
-    for event in events if isinstance(events, History) else map(normalize_event, events):
+    for event in select_for(prop, events if isinstance(events, History) else map(normalize_event, events)):
         if type(event) not in kinds or (names is not None and type(event) is Observe and names.isdisjoint(event.values)):
             continue
         verdict = monitor.feed(event)

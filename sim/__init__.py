@@ -18,7 +18,7 @@ Other packages import only the following modules, and from each only the names t
 
 - To declare a system: `host`, `scenario`, `scenario.transactions`, `fault`, `faults`, `faults.contract`, `faults.disk`, `budget`,
   `faults.forks`, `scenario.key_theft`, `fault_world`, `apps.entry`, `sqlite.connecting`, `servers`, `servers.pgbouncer`,
-  `servers.postgres`, `servers.redis`.
+  `servers.postgres`, `servers.redis`, `scenario.thief_host`.
 - To validate it: `scenario.validation`, `scenario.settings`, `scenario.hash_seed`, `scenario.intent`, `scenario.schedule_validation`,
   `scenario.models`, `scenario.operations`.
 - To choose the arguments of its calls: `scenario.argument_pools`, `scenario.keys`, `scenario.nested_values`, `scenario.placeholders`,
@@ -33,7 +33,7 @@ Other packages import only the following modules, and from each only the names t
 - To report errors: `base.doubts`, `base.frame_lines`, `base.frames`, `base.platform`, `base.user_errors`, `engines.error_log`,
   `base.marks`, `base.exit_status`, `base.error_replies`, `interpose.escapes`.
 - To reach a host's data: `disk`, `disk.digest`, `disk.states`, `interpose.filesystem.host_files`, `servers.contents`, `state`,
-  `state.reach`, `state.references`, `state.watch`.
+  `scenario.file_view`, `state.reach`, `state.references`, `state.watch`.
 - To follow its threads and tasks: `engines`, `engines.debugging`, `engines.stacks`, `trio_engine`, `threaded`, `base.thread_observer`,
   `base.trio_versions`, `interpose.current`, `interpose.inspection`, `interpose.process.signals`.
 - To find its source files: `apps.sources`, `base.hypothesis_constants`, `base.opened_files`, `base.origins`,

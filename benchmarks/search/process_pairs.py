@@ -17,10 +17,10 @@ from collections import Counter
 from concurrent.futures import ProcessPoolExecutor
 from typing import NamedTuple
 
-from benchmarks.systems.process_bugs import scenarios
 from benchmarks.support.command import Parser, Table
 from benchmarks.support.optional import INCOMPLETE, has_packages
 from benchmarks.support.processes import read_total_cpu
+from benchmarks.systems.process_bugs import scenarios
 from killpoint.explore.campaign import search
 from killpoint.properties import Status
 from killpoint.sim.record import Record

@@ -358,9 +358,12 @@ class Run:
             [prop] = bind_models([prop], self.scenario)
         return draw(self.history, prop, title=run_title(self.record))
 
-    @property
+    @cached_property
     def graph(self) -> HistoryGraph:
-        """The networkx graph of operations and events.  It is rebuilt on each access, and the first takes about half a second."""
+        """The networkx graph of operations and events.  It is built once, so `copy()` it before you change it."""
+        return self._build_graph()
+
+    def _build_graph(self) -> HistoryGraph:
         graph = history_graph(self.history.operations, merge_events(self.history, self.trace))
         for node in list_evidence_nodes(self.failure):
             if node in graph:
@@ -413,7 +416,7 @@ class Run:
             raise ValueError(f"a story cannot be shown in {limit} lines: give a limit of at least 1, or None for no limit")
         record = annotate_run(self.record, self.scenario)
         story = self._story if limit == "auto" else build_story(record, self.scenario, limit=limit)
-        graph = self.graph
+        graph = self._build_graph()  # the user may have changed `graph`
         ends = [node for node in list_evidence_nodes(verdict) if node in graph] or [("event", self.trace[-1].index)]
         return Explanation(record, verdict, causal_past(graph, *ends), limit, self.race_report, story)
 

@@ -10,7 +10,7 @@ import shlex
 import weakref
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
-from functools import lru_cache
+from functools import lru_cache, partial
 from math import isfinite
 from pathlib import Path
 from random import Random
@@ -26,8 +26,9 @@ from ..explore.inspection.reloading import find_reloaded
 from ..explore.storage.schedule_files import SaveAttempt
 from ..explore.support.options import current
 from ..properties._support.phrases import escape_unprintable
-from ..properties.graph import GrowingGraph, HistoryGraph
-from ..properties.history import Complete, History, Invoke, Outcome, Value, is_refusal
+from ..properties.graph import HistoryGraph
+from ..properties.graph_growth import GrowingGraph
+from ..properties.history import Complete, History, Invoke, Outcome, Value, is_refusal, is_revocation
 from ..properties.values import restore
 from ..properties.verdict import Status
 from ..report.text import strike_text
@@ -38,9 +39,11 @@ from ..sim.engines import NO_REFUSAL
 from ..sim.engines.debugging import ignoring_breakpoints
 from ..sim.fault import Fault
 from ..sim.faults import CompromiseKey, Heal, Kill, NoticeTheft, Partition, Pause, PowerLoss, Restart, Resume, Split
+from ..sim.machine import Machine
 from ..sim.record import Record, Strike
 from ..sim.recovery import list_promises
 from ..sim.scenario import Failed, Scenario, ScenarioError, Unique, Unknown
+from ..sim.scenario.file_view import FileView, find_machine
 from ..sim.scenario.placeholders import fill
 from ..sim.scenario.schedule_validation import find_unknown_names, find_unknown_names_in
 from ..sim.scenario.unique_values import list_numbers
@@ -81,7 +84,7 @@ class PendingCall:
         self.client, self.operation, self.arguments = call.client, call.operation, call.arguments
         self._cluster = cluster
         self._history = cluster._kp_session.world.event_log.history
-        self._invoke = next((event for event in self._history[position:] if isinstance(event, Invoke)), None)
+        self._invoke = next((event for event in self._history[position:] if isinstance(event, Invoke) and not is_revocation(event)), None)
         self._position = position
         self._complete: Complete | None = None
         self._timeout = timeout
@@ -599,7 +602,7 @@ class Cluster:
         return self._kp_session.world.network.cuts
 
     def observed(self, host: str) -> dict[str, Any]:
-        """Return the latest values that a host has passed to `host.observe` since it last started.
+        """Return the latest values that a host has observed since it last started, with `host.observe` or in an app's output.
 
         Args:
             host: The host's name.
@@ -607,10 +610,28 @@ class Cluster:
         Raises:
             ScenarioError: there is no such host.
         """
-        machines = self._kp_session.world.machines
-        if host not in machines:
-            raise ScenarioError(f"there is no host {host!r}; there are {', '.join(machines)}")
-        return dict(machines[host].observed)
+        return dict(self._kp_find_machine(host).observed)
+
+    def files(self, host: str) -> FileView:
+        """Return a read-only view of a host's files, which shows them as the host sees them at each use.  It does not change the run.
+
+        Args:
+            host: The host's name.  The host may be down.
+
+        Raises:
+            ScenarioError: there is no such host.
+            ClusterError: the view is used after the run has ended.
+        """
+        self._kp_find_machine(host)
+        return FileView(host, partial(self._kp_find_machine_with_files, host))
+
+    def _kp_find_machine(self, host: str) -> Machine:
+        return find_machine(self._kp_session.world, host)
+
+    def _kp_find_machine_with_files(self, host: str) -> Machine:
+        if self._kp_closed and self._kp_session.world.stopped:  # invariants still run in the recovery phase
+            raise ClusterError(f"the files of {host} are gone, because the run is over; read them before it ends")
+        return self._kp_find_machine(host)
 
     def find(self, **observed: Value) -> tuple[str, ...]:
         """Return the names of the live hosts, paused ones included, whose latest observations have these values.
@@ -632,7 +653,7 @@ class Cluster:
         """The networkx graph of `history`, with its events.  It is a read-only view that each access extends, so `copy()` it to keep it."""
         if self._kp_graph is None:
             self._kp_graph = GrowingGraph()
-        return self._kp_graph.update(self.history)
+        return self._kp_graph.update(self._kp_session.world.event_log.history)
 
     @property
     def schedule(self) -> Schedule:

@@ -4,14 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import ClassVar, Protocol, runtime_checkable
 
 from msgspec.structs import replace
 
 from .._support.interruption import keep_violation
-from ..history import Event, Operation
+from ..history import Event, Operation, is_revocation
 from ..specification import SpecificationError
-from ..verdict import Monitor, Periodic, Property, Status, Verdict
+from ..verdict import Monitor, Periodic, Property, Status, Verdict, select_for, takes_revocations
 
 __all__ = ["Compose", "composed", "judge_parts"]
 
@@ -75,6 +76,7 @@ class Compose:
 
     properties: tuple[Property, ...]
     functions: ClassVar[None] = None
+    _kp_passes_history_on: ClassVar[bool] = True
 
     def __init__(self, *properties: Property) -> None:
         for prop in properties:
@@ -103,8 +105,8 @@ class Compose:
         for prop in self.properties:
             if not isinstance(prop, _JudgingProperty):
                 raise SpecificationError(f"{prop.name} looks at the events of a run, so it cannot check a list of operations")
-            judges.append(prop.judge)
-        return composed(judge_parts([prop.name for prop in self.properties], (judge(given) for judge in judges)))
+            judges.append(partial(prop.judge, [*select_for(prop, given)]))
+        return composed(judge_parts([prop.name for prop in self.properties], (judge() for judge in judges)))
 
 
 class _ComposeMonitor:
@@ -114,17 +116,22 @@ class _ComposeMonitor:
         self._verdicts: list[Verdict] = []
 
     def feed(self, event: Event) -> Verdict | None:
-        for place, monitor in enumerate(self._monitors):
-            if (verdict := monitor.feed(event)) is None:
+        for place in range(len(self._monitors)):
+            if (verdict := self._feed_part(place, event)) is None:
                 continue
             found: list[Verdict | None] = [None] * len(self._monitors)
             found[place] = verdict
             with keep_violation():
                 for later in range(place + 1, len(found)):
-                    found[later] = self._monitors[later].feed(event)
+                    found[later] = self._feed_part(later, event)
                 self._check_rest(found)
             return self._stop(found)
         return None
+
+    def _feed_part(self, place: int, event: Event) -> Verdict | None:
+        if is_revocation(event) and not takes_revocations(self._property.properties[place]):
+            return None
+        return self._monitors[place].feed(event)
 
     def so_far(self) -> Verdict | None:
         found: list[Verdict | None] = [None] * len(self._monitors)

@@ -24,7 +24,7 @@ from ..processes.errors import ServerError
 from ..processes.guest.killpoint_edits import VARIABLE as EDITS
 from ..processes.protocol import HOME
 from ..processes.read_cache import ReadCache
-from .output_roles import RolePatterns
+from .output_patterns import OutputPatterns
 from .sources import find_start_folder, find_target_folder
 
 __all__ = ["COMMAND_NAME", "GUEST", "Command"]
@@ -66,7 +66,7 @@ class Command:
     """The target and the arguments of the command that prepares the files."""
     start_folder: str | None = None
     """The folder in which the command starts, if its target does not decide that."""
-    roles: RolePatterns = ()
+    patterns: OutputPatterns = OutputPatterns()  # noqa: RUF009  # it is immutable
     prepares: str | Path | None = None
     """The target of the app whose files this command prepares."""
 

@@ -31,7 +31,7 @@ from ..threaded.engine import ThreadEngine
 from .command import COMMAND_NAME, Command
 from .env_file import read_env_files
 from .interpreter_state import InterpreterState
-from .output_roles import compile_roles, observe_role
+from .output_patterns import compile_patterns
 from .process_app import ProcessApp
 from .sources import find_sources
 
@@ -57,6 +57,7 @@ def app(
     restart: str = "no",
     prepare: str | Sequence[str | os.PathLike[str]] | None = None,
     roles: Mapping[str, str] | None = None,
+    observations: Mapping[str, str] | None = None,
 ) -> App | ProcessApp:
     """Return a host program that runs an existing entry point as if it had its own process.
 
@@ -88,6 +89,8 @@ def app(
             list of a target and its arguments.  It runs once, with the app's `env` and `files`, and its result is cached.
         roles: A regular expression for each role, the leader first.  The host has a role from when a line of its output
             matches.  A group named `term` gives the term.
+        observations: A regular expression for each name that the host observes, as with `host.observe`, whenever a line of its output
+            matches.  The value is the only group, a tuple of several groups, or True.  A group that spells an integer becomes one.
 
     Returns:
         A program for `Scenario.hosts`, `outsiders`, `spares` or `versions`.
@@ -118,7 +121,7 @@ def app(
         raise ScenarioError('app(): preload="all" needs process=True, because in-process hosts would share the globals of your modules')
     if prepare is not None and not process:
         raise ScenarioError("app(): `prepare` needs process=True; without it, give the content in `files`")
-    patterns = () if roles is None else compile_roles(roles)
+    patterns = compile_patterns(roles, observations)
     resolved, checked = _resolve_target(target, folder, process=process), _check_files(files or {})
     policy = parse_restart_policy(restart)
     if policy is None:
@@ -134,10 +137,10 @@ def app(
         OPENED.env_files.update(env_files)
     command = Command(resolved, tuple(args), variables, checked, frozenset(reload), folder, tuple(hide), preload, policy, env_files)
     if not process:
-        return App(replace(command, roles=patterns))
+        return App(replace(command, patterns=patterns))
     if any("/" in pattern.rstrip("/") for pattern in hide):
         raise ScenarioError("app(): with process=True, `hide` applies only to names in the working directory, so it cannot have a '/'")
-    return ProcessApp(replace(command, prepare=_resolve_prepare(prepare, folder), roles=patterns))
+    return ProcessApp(replace(command, prepare=_resolve_prepare(prepare, folder), patterns=patterns))
 
 
 def list_settings(program: object) -> list[object]:
@@ -315,7 +318,7 @@ class App:
     @property
     def roles(self) -> tuple[str, ...]:
         """The roles that the app's output shows."""
-        return tuple(role for role, _ in self._command.roles)
+        return tuple(role for role, _ in self._command.patterns.roles)
 
     def to_command(self) -> Command:
         """Return the command that runs this app as a process host, without its initial files."""
@@ -352,8 +355,8 @@ class App:
         _started.setdefault(machine, machine.world.now)
         engine.may_be_trio = False
         machine.world.supervisor.watch(machine, self._command.restart)
-        if self._command.roles:
-            machine.read_output = partial(observe_role, machine, self._command.roles)
+        if any(self._command.patterns):
+            machine.read_output = partial(self._command.patterns.observe, machine)
         if launch.digest not in machine.installed:
             machine.installed |= {launch.digest}
             self._write_files(machine)

@@ -40,7 +40,6 @@ from ..processes.shortages import has_high_descriptors
 from ..processes.tracing import is_trace_complete
 from .command import Command
 from .initial_files import install_files
-from .output_roles import observe_role
 from .prepared import PreparedFiles, Tree, compare_trees, read_tree
 from .sources import find_sources
 from .zygotes import Preload, plan_preload, start_zygote
@@ -95,12 +94,12 @@ class ProcessApp(ProcessProgram):
     @property
     def roles(self) -> tuple[str, ...]:
         """The roles that the app's output shows."""
-        return tuple(role for role, _ in self.command.roles)
+        return tuple(role for role, _ in self.command.patterns.roles)
 
     def read_line(self, machine: Machine, level: str, line: str) -> None:
-        """Record a line of the output, and the role that it shows."""
+        """Record a line of the output, and the observations that it gives."""
         super().read_line(machine, level, line)
-        observe_role(machine, self.command.roles, line)
+        self.command.patterns.observe(machine, line)
 
     def source_files(self) -> set[Path]:
         """Return the app's Python and env files, for `Scenario.code_digest`.  A server like gunicorn has the app among its arguments."""
@@ -167,8 +166,8 @@ class ProcessApp(ProcessProgram):
 
     def describe_start(self, name: str) -> object:  # noqa: ARG002  # all hosts start alike
         """Return the name that the command has in any checkout."""
-        roles = [(role, pattern.pattern) for role, pattern in self.command.roles]
-        return self.command.open_cache((repr(self.command.restart), self.prepare_files(), *roles)).name
+        patterns = [(name, pattern.pattern) for group in self.command.patterns for name, pattern in group]
+        return self.command.open_cache((repr(self.command.restart), self.prepare_files(), *patterns)).name
 
     def create_engine(self, machine: Machine) -> LockstepEngine:
         """Return the engine for a new incarnation."""

@@ -7,6 +7,7 @@ from collections.abc import Callable, Collection
 from typing import Protocol
 
 from ..disk import DiskImage
+from ..fs.entries import Tree
 from .engine import Engine
 
 __all__ = ["Damage", "ProcessHostEngine", "ProcessHostInstance"]
@@ -23,6 +24,9 @@ class ProcessHostInstance(Protocol):
 
     def has_stores(self) -> bool:
         """Return True if a mapped file has changes that the machine's disk does not have yet."""
+
+    def open_tree(self) -> Tree | None:
+        """Return the host's files, or None if they are on the machine's disk."""
 
     def damage(self, disk: DiskImage, damage: Damage) -> str | None:
         """Apply `damage` to the real files, and return its result.  `disk` is the machine's."""

@@ -9,12 +9,12 @@ from typing import Any, NamedTuple, NoReturn
 
 from .nodes import Directory, Node, Symlink
 
-__all__ = ["NAME_MAX", "PATH_MAX", "Location", "decode", "fail", "locate", "normalize"]
+__all__ = ["MOST_LINKS", "NAME_MAX", "PATH_MAX", "Location", "decode", "fail", "locate", "normalize"]
 
 NAME_MAX, PATH_MAX = 255, 4096
 """The most bytes in a name, and in a path with its final zero."""
 
-_MOST_LINKS = 40
+MOST_LINKS = 40
 
 
 def fail(error: int, path: object = None, second: object = None) -> NoReturn:
@@ -89,7 +89,7 @@ def locate(root: Directory, start: Directory, text: str, *, follow: bool, creati
             fail(errno.ENAMETOOLONG)
         if isinstance(node, Symlink) and (parts or follow):
             links += 1
-            if links > _MOST_LINKS:
+            if links > MOST_LINKS:
                 fail(errno.ELOOP)
             slash = slash or (not parts and node.target[-1] == "/")
             parts += [part for part in reversed(node.target.split("/")) if part]

@@ -10,9 +10,11 @@ from collections.abc import Callable, Collection
 from ..disk import DiskImage
 from ..engines.driving import outside
 from ..engines.process_hosts import Damage
+from ..fs.entries import Tree
 from ..threaded.context import as_real_thread
 from .damage import damage_app, damage_server
 from .folders import Snapshot, acquire_folder
+from .host_tree import open_process_tree
 from .ipc import Ipc
 from .shadow import Shadow
 
@@ -79,6 +81,12 @@ class Instance:
         """Return True if an app has changed a mapped file, and its machine's disk does not have the change yet."""
         with outside(), as_real_thread():
             return self.shadow is not None and self.shadow.has_stores()
+
+    def open_tree(self) -> Tree | None:
+        """Return the host's files, or None while an in-process version of the app uses the machine's disk."""
+        if self.shadow is not None and not self.shadow.is_current:
+            return None
+        return open_process_tree(self.folder.root, self.shadow)
 
     def damage(self, disk: DiskImage, damage: Damage) -> str | None:
         """Apply `damage` to the real files, or to the machine's `disk` while an in-process version of the app uses that."""

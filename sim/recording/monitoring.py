@@ -11,7 +11,7 @@ from collections.abc import Iterable, Sequence
 from ...properties._support.interruption import CheckScope, Interrupted
 from ...properties.history import Complete, Event, Incident, Invoke, call_text, render
 from ...properties.judged import EventCounts, Judged, collect_judged
-from ...properties.verdict import Monitor, Periodic, Property, ReadChecker, Status, Verdict
+from ...properties.verdict import Monitor, Periodic, Property, ReadChecker, Status, Verdict, select_for
 from ..base.frames import defined_at
 from ..base.user_errors import AuthorError, describe_user_error, format_location
 
@@ -139,7 +139,7 @@ def check_same_read(prop: Property, events: Sequence[Event], violation: Verdict 
     if violation is None or not isinstance(prop, ReadChecker):
         return None
     try:
-        return prop.check_same_read(events, violation)
+        return prop.check_same_read(select_for(prop, events), violation)
     except Exception:  # noqa: BLE001  # a user's selector may reject the faulty result, which must not hide the violation
         return None
 
@@ -178,7 +178,7 @@ def replay_events(prop: Property, monitor: Monitor, events: Sequence[Event]) -> 
     """
     try:
         with CheckScope(lambda: f"the property {property_name(prop)}, {len(events):,} events"):
-            for event in events:
+            for event in select_for(prop, events):
                 try:
                     verdict = monitor.feed(event)
                 except Exception as error:

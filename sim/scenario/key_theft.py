@@ -14,27 +14,27 @@ from collections.abc import Callable, Generator, Iterator, Sequence
 from functools import partial
 from inspect import iscoroutinefunction
 from itertools import count
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple
 
 import trio
 
-from ...properties.history import Value
+from ...properties.history import FAIL, INFO, OK, THIEF, Value
 from ..base.doubts import Doubt, Severity
 from ..engines.host_errors import NETWORK_ERRORS, is_among
 from ..recording.outcomes import Handling
 from . import Failed, Scenario, ScenarioError, Unknown
+from .file_view import MissingFileError
 from .readers import is_observation_read
+from .thief_host import Revocations, Thief
 
 if TYPE_CHECKING:
     from ..world import World
 
 __all__ = ["KeyTheft", "find_theft_doubts"]
 
-_THIEF = "thief"
 _METHODS = ("steal", "present", "revoke")
-_NO_ANSWER = object()
 
-_NO_ANSWER_ERRORS = (*NETWORK_ERRORS, Failed, Unknown, trio.TooSlowError, "URLError", "IncompleteRead", "gaierror")
+_NO_ANSWER_ERRORS = (*NETWORK_ERRORS, Failed, Unknown, MissingFileError, trio.TooSlowError, "URLError", "IncompleteRead", "gaierror")
 
 _LATE_FORGERY: tuple[dict[str, Value], ...] = (
     {"stolen_key": ("key", "key")},
@@ -48,12 +48,23 @@ _LATE_FORGERY: tuple[dict[str, Value], ...] = (
 _Plan = Generator[Callable[[], Any], Any, None]
 
 
+class _NoAnswer(NamedTuple):
+    """The result of a call that is to be repeated."""
+
+    is_failed: bool
+    reason: str
+
+
 class KeyTheft(Scenario):
     """A scenario whose keys an outsider named `thief` steals, uses and revokes.  Add `faults.key_compromise()` and `RevocationEnforced`.
 
     Override `steal`, `present` and `revoke`, all with `async def` or all without.  They run on that outsider, and need a timeout for each
-    request.  After a timeout, a connection error, `Failed` or `Unknown`, the call is repeated in the next round.  So it is after a
-    library's own exception for one of these.  Reports name each such error.
+    request.  Their `host` is a `Thief`, which can read the files of any host.  After a timeout, a connection error, a missing file of
+    another host, `Failed` or `Unknown`, the call is repeated in the next round.  So it is after a library's own exception for one of
+    these.  Reports name each such error.
+
+    Each call of `revoke` is the operation `revoke(key)` of the process `thief`.  `Linearizable` checks it if the model has that method.
+    The other built-in properties ignore it.
 
     In each round, the thief presents a new forgery of each stolen key to each verifier.  That starts before the revocation, and continues
     until the run ends.  The thief reports everything that `RevocationEnforced` needs, so the system's hosts observe nothing.
@@ -73,12 +84,15 @@ class KeyTheft(Scenario):
     def __init_subclass__(cls, **options: Any) -> None:
         """Add the thief to the outsiders."""
         super().__init_subclass__(**options)
+        for name in _METHODS:
+            if any(hasattr(vars(base).get(name), "__killpoint_operation__") for base in cls.__mro__):
+                raise ScenarioError(f"{cls.__name__}: an operation cannot be called `{name}`, which KeyTheft uses: rename it")
         own = [getattr(cls, name) for name in _METHODS if getattr(cls, name) is not getattr(KeyTheft, name)]
         if len(set(map(iscoroutinefunction, own))) > 1:
             raise ScenarioError(f"{cls.__name__}: define `steal`, `present` and `revoke` all with `async def`, or all without")
-        if cls.outsiders.get(_THIEF, _run_async) not in (_run_async, _run_blocking):
-            raise ScenarioError(f"{cls.__name__}: KeyTheft adds the outsider {_THIEF!r}, so give yours another name")
-        cls.outsiders = {**cls.outsiders, _THIEF: _run_async if any(map(iscoroutinefunction, own)) else _run_blocking}
+        if cls.outsiders.get(THIEF, _run_async) not in (_run_async, _run_blocking):
+            raise ScenarioError(f"{cls.__name__}: KeyTheft adds the outsider {THIEF!r}, so give yours another name")
+        cls.outsiders = {**cls.outsiders, THIEF: _run_async if any(map(iscoroutinefunction, own)) else _run_blocking}
 
     def steal(self, host: Any, name: str) -> Any:
         """Return the id and the secret of the key with this name.
@@ -114,6 +128,10 @@ class KeyTheft(Scenario):
             host: The thief, who acts as the operator.
             revoker: The name of a host.
             key: The id from `steal`.
+
+        Returns:
+            The result of the operation `revoke`, which a model's method must return too.  An object that a history cannot hold counts as
+            None.
         """
         raise _make_missing_error(self, "revoke")
 
@@ -123,7 +141,7 @@ class KeyTheft(Scenario):
             for doubt in find_theft_doubts(self):
                 world.event_log.add_doubt(doubt)
         self._kp_give_order(world, key, is_noticed=False)
-        return (_THIEF,)
+        return (THIEF,)
 
     def notice(self, world: World, key: str) -> None:
         """Let the thief revoke the keys that it has stolen under this name."""
@@ -131,13 +149,13 @@ class KeyTheft(Scenario):
 
     def _kp_give_order(self, world: World, name: str, *, is_noticed: bool) -> None:
         if "_kp_orders" not in vars(self):  # the thief costs nothing until then
-            world.tell(_THIEF, "begin")
+            world.tell(THIEF, "begin")
         vars(self).setdefault("_kp_orders", []).append((name, is_noticed))
 
 
 def find_theft_doubts(scenario: KeyTheft | type[KeyTheft]) -> Iterator[Doubt]:
     """Yield a doubt if no property of a scenario reads what its thief achieves."""
-    if not is_observation_read("accepted", (*scenario.properties, *scenario.liveness), _THIEF, _LATE_FORGERY):
+    if not is_observation_read("accepted", (*scenario.properties, *scenario.liveness), THIEF, _LATE_FORGERY):
         message = "No property reads the thief's observation `accepted`, so no forgery can fail a run."
         yield Doubt("theft-not-judged", Severity.WARNING, message, "Add RevocationEnforced() to `properties`.")
 
@@ -149,6 +167,7 @@ def _make_missing_error(scenario: KeyTheft, name: str) -> ScenarioError:
 class _Thief:
     def __init__(self, host: Any) -> None:
         self._host, self._scenario = host, host.world.scenario
+        self._thief = Thief(host)
         self._secrets: dict[Value, object] = {}
         self._unnoticed: dict[str, list[Value]] = {}
         self._unconfirmed: dict[Value, list[str]] = {}
@@ -156,7 +175,7 @@ class _Thief:
         self._claims = count(1)
 
     def plan(self, sleep: Callable[[float], object]) -> _Plan:
-        """Yield each call to make, and get its result or `_NO_ANSWER`."""
+        """Yield each call to make, and get its result or a `_NoAnswer`."""
         yield self._host.receive
         orders = vars(self._scenario)["_kp_orders"]
         while True:
@@ -176,8 +195,8 @@ class _Thief:
                 for key in self._unnoticed.pop(name, ()):
                     self._unconfirmed.setdefault(key, self._list_hosts(self._scenario.revokers))
             else:
-                stolen = yield partial(self._scenario.steal, self._host, name)
-                if stolen is _NO_ANSWER:
+                stolen = yield partial(self._scenario.steal, self._thief, name)
+                if isinstance(stolen, _NoAnswer):
                     return
                 if not isinstance(stolen, tuple | list) or len(stolen) != 2:
                     raise TypeError(f"`steal` must return the key's id and its secret, and not a {type(stolen).__name__}")
@@ -190,10 +209,15 @@ class _Thief:
             del orders[0]
 
     def _revoke(self) -> _Plan:
+        revocations = vars(self._scenario).setdefault("_kp_revocations", Revocations())
         for key, remaining in self._unconfirmed.items():
             for revoker in list(remaining):
-                if (yield partial(self._scenario.revoke, self._host, revoker, key)) is _NO_ANSWER:
+                revocations.begin(self._host, key)
+                answer = yield partial(self._scenario.revoke, self._thief, revoker, key)
+                if isinstance(answer, _NoAnswer):
+                    revocations.end(self._host, FAIL if answer.is_failed else INFO, error=answer.reason)
                     continue
+                revocations.end(self._host, OK, answer)
                 remaining.remove(revoker)
                 self._host.observe(revoked_there=(revoker, key))
                 if not remaining:
@@ -203,20 +227,20 @@ class _Thief:
         for verifier in self._list_hosts(self._scenario.verifiers):
             claim = f"forged-{next(self._claims)}"
             self._host.observe(signed=(key, claim), meant_for=verifier)
-            answer = yield partial(self._scenario.present, self._host, verifier, key, self._secrets[key], claim)
-            if answer is _NO_ANSWER:
+            answer = yield partial(self._scenario.present, self._thief, verifier, key, self._secrets[key], claim)
+            if isinstance(answer, _NoAnswer):
                 continue
             if type(answer) is not bool:  # None would pass for a rejection
                 raise TypeError(f"`present` must return True or False, and not a {type(answer).__name__}")
             self._host.observe(**{"accepted" if answer else "rejected": (key, claim)}, presented_to=verifier)
 
 
-def _excuse(host: Any, error: Exception) -> object:
+def _excuse(host: Any, error: Exception) -> _NoAnswer:
     """Count an exception as a lost answer, or raise it again."""
     if not _means_no_answer(error):
         raise error
     host.world.errors.count(Handling.UNANSWERED, error)
-    return _NO_ANSWER
+    return _NoAnswer(isinstance(error, Failed), type(error).__name__)
 
 
 def _means_no_answer(error: BaseException) -> bool:

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import copy
+import inspect
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Protocol, Self, TypeGuard, TypeVar
 
-from ...properties.verdict import Property
+from ...properties.history import REVOKE
+from ...properties.verdict import Property, takes_revocations
 from .declaration import Scenario
+from .key_theft import KeyTheft
 from .replicas import group_replicas
 
 __all__ = ["bind_models", "check_models", "is_seen_by_model"]
@@ -50,6 +53,9 @@ def bind_models(properties: Iterable[_Property], scenario: Scenario | type[Scena
 def _bind(prop: Any, scenario: Scenario | type[Scenario]) -> Any:
     if _is_model_check(prop):
         operations = {name: (tuple(spec.arguments), spec.raises) for name, spec in scenario.operations().items()}
+        has_thief = issubclass(scenario, KeyTheft) if isinstance(scenario, type) else isinstance(scenario, KeyTheft)
+        if has_thief and takes_revocations(prop):
+            operations[REVOKE] = (_name_key(prop),), ()
         return prop._kp_bind(operations)
     if hasattr(type(prop), "_kp_bind_replicas"):
         return prop._kp_bind_replicas(*group_replicas(scenario))
@@ -60,6 +66,13 @@ def _bind(prop: Any, scenario: Scenario | type[Scenario]) -> Any:
     changed = copy.copy(prop)
     object.__setattr__(changed, "properties", tuple(bound))  # a subclass may have another constructor
     return changed
+
+
+def _name_key(prop: Any) -> str:
+    """Return a plain model's own name for the argument of `revoke`.  The scenario declares none."""
+    method = getattr(getattr(prop.specification, "kind", None), REVOKE, None)
+    names = list(inspect.signature(method).parameters) if callable(method) else []
+    return names[1] if len(names) > 1 else "key"
 
 
 def check_models(scenario: type[Scenario]) -> Iterator[str]:

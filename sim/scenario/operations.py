@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import inspect
+import sys
 from collections.abc import Callable, Mapping
 from enum import StrEnum
 from operator import is_
@@ -93,6 +94,7 @@ def operation(
         if lacks_sources:
             share = 0.0
         method.__killpoint_operation__ = (timeout, share, final, sources, (*declared, raises, lacks_sources))  # type: ignore[attr-defined]
+        _note_declaration(sys._getframe(1).f_locals, method)
         return method
 
     return mark
@@ -104,6 +106,23 @@ def _copy_source(source: object) -> object:
         return source
     snapshots = list(map(take_template, source))
     return source if all(map(is_, snapshots, source)) else type(source)(snapshots)
+
+
+def _note_declaration(namespace: dict[str, Any], method: Callable[..., Any]) -> None:
+    """List an operation in the class body that declares it.  The finished class has only the last definition of each name."""
+    if "__qualname__" in namespace:
+        namespace.setdefault("__killpoint_declared__", []).append(method)
+
+
+def _refuse_replaced(owner: type) -> None:
+    """Raise `ScenarioError` if a later definition in a class body has replaced one of its operations."""
+    members = vars(owner)
+    for method in members.get("__killpoint_declared__", ()):
+        name = getattr(method, "__name__", "")
+        marks = (getattr(member, "__killpoint_operation__", None) for member in (members.get(name), *members.values()))
+        if name in members and not any(mark is method.__killpoint_operation__ for mark in marks):
+            first, second = format_location(defined_at(method)), format_location(defined_at(members[name]))
+            raise ScenarioError(f"{owner.__name__}: operation {name}{first} is replaced by a later definition{second}: rename one of them")
 
 
 def _pop_keyword(method: Callable[..., Any], keywords: dict[str, object], name: str, kind: type) -> object:
@@ -175,6 +194,7 @@ def collect_operations(scenario: type, root: type) -> dict[str, OperationSpec]:
     for base in reversed(scenario.__mro__):
         if base is root or base is object:
             continue  # they have none
+        _refuse_replaced(base)
         for name, member in vars(base).items():
             mark = getattr(member, "__killpoint_operation__", None)
             if mark is not None and getattr(scenario, name) is not None:  # a subclass removes an operation with None

@@ -30,10 +30,11 @@ from hypothesis.stateful import invariant, rule
 
 from killpoint import ClusterMachine, Scenario, faults, machine, operation
 from killpoint.explore.support.options import ExploreOptions, use
+from killpoint.explore.support.workers import Worker
 from killpoint.testing.errors import NotDeterministicError
 from killpoint.testing.jobs.lookahead import Failure, Lookahead, LostWorkerError
 from killpoint.testing.jobs.obstacles import find_process_obstacle
-from killpoint.testing.machines.search import batches, progress
+from killpoint.testing.machines.search import batches, config, progress
 
 pytestmark = [pytest.mark.medium, pytest.mark.skipif(bool(find_process_obstacle()), reason="this process cannot fork workers")]
 
@@ -324,3 +325,13 @@ def test_a_log_and_a_terminal_show_the_progress_after_their_own_wait(monkeypatch
     lines = []
     explore(machine(Echo), 1, 2, tell=lines.append, has_terminal=has_terminal)
     assert any(" of 2 schedules" in line for line in lines) == (has_terminal == (wait == "_QUIET"))
+
+
+@pytest.mark.parametrize(("examples", "workers"), [(None, 2), (6, 0)], ids=["time-limit", "number"])
+def test_by_default_only_a_search_with_a_time_limit_uses_all_cores(monkeypatch, examples, workers):
+    forks, fork = [], Worker.fork
+    monkeypatch.setattr(Worker, "fork", lambda work: forks.append(None) or fork(work))
+    monkeypatch.setattr(config, "DEFAULT_MOST", 6)
+    with use(ExploreOptions(seed=3, count_timed_jobs=lambda: 2)):
+        machine(Echo, examples=examples).TestCase().runTest()
+    assert len(forks) == workers

@@ -25,7 +25,7 @@ __all__ = ["count_calls"]
 
 def count_calls(scenario: type[Scenario], record: Record, verdicts: Sequence[Verdict]) -> tuple[Counts, str]:
     """Return the counts of a run, and a string that lists the lost items."""
-    operations = record.history.operations
+    operations = record.history.client_calls
     ends = Counter(one.outcome for one in operations if one.completed_at is not None)
     calm = next((event.index for event in record.history if isinstance(event, Incident) and event.kind == "calm"), None)
     properties = (*scenario.properties, *scenario.liveness)

@@ -145,7 +145,7 @@ class _Evaluation:
 
     def _calls_before_fault(self) -> list[Operation]:
         """Return the calls that completed before the fault was injected."""
-        return [one for one in self.record.history.operations if self.scene.ends.get(one.id, self.scene.since + 1) < self.scene.since]
+        return [one for one in self.record.history.client_calls if self.scene.ends.get(one.id, self.scene.since + 1) < self.scene.since]
 
     def _late_threshold(self) -> float:
         """Return the latency, in seconds, above which a call counts as late."""
@@ -207,7 +207,7 @@ class _Evaluation:
         """Return the moment at which the system recovered, as `Drill` defines it, or None."""
         since = self.scene.since if self.degraded is None else self.degraded.index
         ends = self.scene.ends
-        begun = [one for one in self.record.history.operations if one.invoked < self.scene.since]
+        begun = [one for one in self.record.history.client_calls if one.invoked < self.scene.since]
         if any(one.id not in ends for one in begun):
             return None
         under_way = [one for one in begun if ends[one.id] > self.scene.since]
@@ -287,7 +287,7 @@ class _Evaluation:
         """Check that the last call of the main operation succeeded.  It is made after the system should have recovered."""
         name = "a fresh request is accepted"
         until = self.calm.index if self.calm is not None else self.record.statistics.events + 1
-        calls = [one for one in self.record.history.operations if one.function == self.main and one.invoked < until]
+        calls = [one for one in self.record.history.client_calls if one.function == self.main and one.invoked < until]
         if self.calm is None or not calls:
             return DrillCheck(name, Status.UNKNOWN, "the run ended before the last call")
         last = calls[-1]
@@ -324,7 +324,7 @@ class _Evaluation:
         return tuple(DrillLane(host, tuple(_merge_stretches(stretches))) for host, stretches in lanes.items())
 
     def _build_bars(self) -> Iterator[Bar]:
-        for one in self.record.history.operations:
+        for one in self.record.history.client_calls:
             took = (one.completed_at if one.completed_at is not None else self.record.ended) - one.invoked_at
             yield Bar(one.invoked_at, max(took, 0.0), one.outcome.value, _format_call(one))
 

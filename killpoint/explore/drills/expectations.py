@@ -58,7 +58,7 @@ class Scene(msgspec.Struct, frozen=True):
     @property
     def operations(self) -> Iterator[Operation]:
         """The client calls that completed after `since`, in order of completion."""
-        later = [operation for operation in self.record.history.operations if self.ends.get(operation.id, 0) > self.since]
+        later = [operation for operation in self.record.history.client_calls if self.ends.get(operation.id, 0) > self.since]
         return iter(sorted(later, key=lambda operation: self.ends[operation.id]))
 
     def later(self, since: int) -> Scene:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from ...properties.linearizability.checker import Linearizable
-from ...properties.verdict import Property, Verdict
+from ...properties.verdict import Property, Verdict, select_for
 from ...sim.base.user_errors import describe_user_error
 from ...sim.record import Record
 from ...sim.recording import PropertyError, check_events
@@ -36,7 +36,7 @@ def _check_property(prop: Property, record: Record) -> Verdict:
     if type(prop) is not Linearizable:
         return check_events(prop, tuple(record.history))
     functions = prop.functions
-    operations = [one for one in record.history.operations if functions is None or one.function in functions]
+    operations = [one for one in select_for(prop, record.history.operations) if functions is None or one.function in functions]
     try:
         budget = BUDGET if prop.budget is None else min(prop.budget, BUDGET)
         return replace(prop, budget=budget).judge(operations)

@@ -1,41 +1,102 @@
-"""Contested elections, for a replicated system that no client calls.
+"""Contested elections: two candidates compete, and each reaches a part of the voters.
 
-The director and `quorum-contention` need calls, and `leader-churn` needs crashes.  Without them most runs have one election, which one
-candidate wins unopposed.  A mistake in counting votes shows only if two candidates compete and each reaches a part of the voters.
+In most runs one candidate wins each election unopposed, which hides every mistake in giving or counting votes.  There are two plans.
 
-So the plan keeps one difficult network for the whole run, and removes the leader again and again.  The network is slow compared with the
-timeouts, so that a second candidate starts before it hears of the first.  The plan never lifts the schedule's budget.
+Without operations, the properties watch the hosts, so two leaders fail a run at once.  The plan keeps one difficult network for the whole
+run, and removes the leader again and again.  The network is slow compared with the timeouts, so that a second candidate starts before it
+hears of the first.  This plan never lifts the schedule's budget.
+
+With operations, two leaders may show only in the results of calls.  Both must then live long enough to get writes, which a slow network
+does not allow.  So this plan follows one election behind a `bridge` partition, where the candidates share a single voter:
+
+1. The winner is cut off before the voter hears of its victory.
+2. The voter restarts, and the other candidate asks for its vote.  Clients write meanwhile.
+3. The first winner returns, and the next one is removed.  Clients read and write again.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ...sim.fault import AT_ONCE, Fault, draw_from_mix
+from ...sim.fault import ANY, AT_ONCE, Fault, draw_from_mix, vary_fault
 from ...sim.faults import Delay, Duplicate, PartialBroadcast, Partition, Reorder
-from ...sim.schedule import Action, Inject
+from ...sim.schedule import Action, Call, Inject, Noise, Trigger
 from ..calibration import log_uniform
 from ..inspection.cost import is_replicated
 from .base import built_in
 from .context import USUAL_FAILOVERS, Context
 from .kinds import aim, cut_from_peers
+from .plans import Intent
+from .rehearsed.rehearsal import sample_entry
 
 __all__ = ["can_contest", "contested_elections"]
 
 _MOST_ROUNDS = 12
 """The most removals of the leader in one schedule."""
+_WARM_UP, _PATIENCE, _CALL_GAP = 3.0, 4.0, 0.1
+"""In failover times: the service before a later election, the longest wait for a winner, and the gap between two clients' calls."""
 
 
 def can_contest(ctx: Context) -> bool:
-    """Return True for a replicated system with faults and without operations."""
-    return not ctx.has_calls and bool(ctx.kinds) and is_replicated(ctx.scenario)
+    """Return True for a replicated system with faults.  With operations, it needs a leader, a majority, partitions and crashes."""
+    if not ctx.kinds or not is_replicated(ctx.scenario):
+        return False
+    if not ctx.has_calls:
+        return True
+    has_faults = "partition" in dict(ctx.kinds) and bool(_list_crashes(ctx))
+    return has_faults and len(ctx.hosts) > 2 and ctx.failover is not None
 
 
-@built_in("faults, no operations, and roles or three hosts")
+@built_in("faults, and roles or three hosts; with operations, also a leader among three hosts, partitions, and a fault tagged crash")
 def contested_elections(ctx: Context) -> list[Action] | None:
-    """Remove the leader again and again, while messages are slow, arrive twice, or reach only a bare majority."""
+    """Let two candidates compete, on a difficult network or for a single voter that restarts."""
     if not can_contest(ctx):
         return None
+    return _share_voter(ctx) if ctx.has_calls else _remove_leaders(ctx)
+
+
+def _list_crashes(ctx: Context) -> list[Fault]:
+    """Return samples of the crashes that may hit any system host."""
+    samples = (fault for kind in ctx.with_tag("crash") for fault in sample_entry(kind, ctx.cast))
+    return list(filter(ctx.place.can_retarget, samples))
+
+
+def _share_voter(ctx: Context) -> list[Action]:
+    """Draw the plan for a system with operations."""
+    random, failover = ctx.random, ctx.failover_seconds
+    assert failover is not None
+    ctx.unlimited()  # the voter restarts while the winner is cut off
+    ctx.header = ctx.header.replace(noise=Noise(), overrides=())  # a lost vote would start another term
+    voter, crashes = random.choice(ctx.hosts), _list_crashes(ctx)
+    start = random.choice([0.0, round(_WARM_UP * failover, 4)])
+    patience = round(_PATIENCE * failover, 4)
+
+    def restart(target: str) -> Fault:
+        return vary_fault(random.choice(crashes), target=target, duration=AT_ONCE)
+
+    def draw_calls(first: float, *, writes: bool) -> tuple[Call, ...]:
+        times = [round(failover * (first + _CALL_GAP * number), 4) for number in range(len(ctx.clients))]
+        intents = (Intent(at, client, writes) for at, client in zip(times, ctx.clients, strict=True))
+        return tuple(ctx.calls.fill_in(intent, random) for intent in intents)
+
+    actions: list[Action] = [*draw_calls(_WARM_UP / 2, writes=True)] if start else []
+    actions.append(Inject(start, Partition(target=voter, shape="bridge", duration=round(2 * patience, 4))))
+    if start:
+        actions.append(Inject(start, restart(ctx.leader)))
+    won = Trigger(ctx.leader, "role", within=patience)
+    actions.append(Inject(start, Partition(target=ANY, duration=round(failover * random.uniform(1.0, 2.0), 4)), won))
+    writes = draw_calls(0.0, writes=True) + draw_calls(1.0, writes=True)
+    actions.append(Inject(start, restart(voter), Trigger(ANY, "time", within=AT_ONCE, calls=writes)))
+    later = draw_calls(0.0, writes=False) + draw_calls(1.0, writes=True) + draw_calls(2.0, writes=False)
+    delay = round(failover * random.uniform(2.0, 3.0), 4)
+    removal = vary_fault(random.choice(crashes), target=ANY, duration=round(2 * failover, 4))
+    actions.append(Inject(start, removal, Trigger(ctx.leader, "role", within=patience, delay=delay, calls=later)))
+    ctx.swarm.start, ctx.swarm.span = 0.0, start + 2 * patience
+    return sorted(actions, key=lambda action: action.at)
+
+
+def _remove_leaders(ctx: Context) -> list[Action] | None:
+    """Draw the plan for a system without operations."""
     failover = ctx.failover_seconds or log_uniform(ctx.random, *USUAL_FAILOVERS)
     gap = failover * ctx.random.uniform(1.0, 3.0)
     seconds = ctx.scenario.mutant(ctx.header.mutant).run_for or gap * ctx.random.randint(3, _MOST_ROUNDS)

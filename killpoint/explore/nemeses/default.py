@@ -86,12 +86,13 @@ SHARES = (
     Share(late_writes, 2, lambda ctx: ctx.has_calls and can_hold_back(ctx)),
     Share(targeted, 5, cost=lambda _: 0.5),
     Share(leader_churn, 10, cost=lambda _: 0.5),
+    Share(contested_elections, 15, lambda ctx: ctx.has_calls and can_contest(ctx), lambda _: 0.5),
     Share(bridge_restart, 3, lambda ctx: not is_protocol(ctx.scenario) and can_bridge(ctx)),
     Share(poisson, 6),
     Share(overlaps, 1 / 5, can_overlap, estimate_overlaps, tier=1),
     Share(bridge_restart, 1 / 5, lambda ctx: is_protocol(ctx.scenario) and can_bridge(ctx), _measure(bridge_restart), tier=2),
     Share(quorum_contention, 1 / 5, _can_thin_quorums, _measure(quorum_contention), tier=2),
-    Share(contested_elections, 1 / 2, can_contest, _measure(contested_elections), tier=3),
+    Share(contested_elections, 1 / 2, lambda ctx: not ctx.has_calls and can_contest(ctx), _measure(contested_elections), tier=3),
     Share(forks, 1 / 2, can_fork, tier=4),
 )
 """The main nemeses.  The rows that apply to a scenario divide the work of its search in the ratio of their shares.

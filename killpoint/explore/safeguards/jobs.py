@@ -211,7 +211,7 @@ def _summarize(number: int, record: Record, scenario: type[Scenario], tally: Tal
         violated="" if failure is None else failure.name,
         doubts=doubts,
         marks=marks,
-        succeeded=sorted({operation.function for operation in record.history.operations if operation.ok}),
+        succeeded=sorted({operation.function for operation in record.history.client_calls if operation.ok}),
         restarted=sorted(unpowered | killed | started_again),
         unpowered=sorted(unpowered),
         overlaps=_count_overlaps(record),
@@ -232,7 +232,7 @@ def _has_wrong_result(record: Record) -> bool:
 
 def _count_overlaps(record: Record) -> int:
     overlaps, busy_until = 0, float("-inf")
-    for operation in record.history.operations:
+    for operation in record.history.client_calls:
         overlaps += operation.invoked < busy_until
         if operation.completed is not None:
             busy_until = max(busy_until, operation.completed)

@@ -62,7 +62,7 @@ def _is_sequential(record: Record) -> bool:
     """Return True for a run without faults, noise or overlapping operations."""
     if _has_faults(record) or record.schedule.noise or record.schedule.overrides:
         return False
-    pairs = pairwise(each for each in record.history.operations if record.calmed is None or each.invoked_at < record.calmed)
+    pairs = pairwise(each for each in record.history.client_calls if record.calmed is None or each.invoked_at < record.calmed)
     return all(earlier.completed is not None and earlier.completed < later.invoked for earlier, later in pairs)
 
 
@@ -76,4 +76,4 @@ def _has_faults(record: Record) -> bool:
 
 def _list_kinds(record: Record) -> set[str]:
     """Return the kinds of the injected faults, and the names of the called operations."""
-    return {strike.fault for strike in record.strikes if strike.struck} | {each.function for each in record.history.operations}
+    return {strike.fault for strike in record.strikes if strike.struck} | {each.function for each in record.history.client_calls}

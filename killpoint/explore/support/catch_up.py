@@ -64,7 +64,7 @@ def _may_need_time(record: Record) -> bool:
     if record.status is not Status.UNKNOWN:
         return False
     calm = max((event.index for event in record.history if isinstance(event, Incident) and event.kind == "calm"), default=inf)
-    return any(not call.ok and call.invoked > calm for call in record.history.operations)
+    return any(not call.ok and call.invoked > calm for call in record.history.client_calls)
 
 
 def _has_silent_break(record: Record) -> bool:

@@ -50,6 +50,7 @@ class ExploreOptions:
         verbose: Report a failure in full.
         take_machine: Gets the source of a state machine, whose search then does not run.
         jobs: The number of processes that run a machine's schedules.
+        count_timed_jobs: Returns the `jobs` of a search with a time limit.  It is None if the user has chosen a number.
         fixtures: The names of the test's fixtures.
         has_terminal: `tell` writes to a terminal, so a long search shows its progress.
         extend_timeout: Makes room for a default search in the limit of pytest-timeout.
@@ -80,6 +81,7 @@ class ExploreOptions:
     verbose: bool = False
     take_machine: Callable[[Any], None] | None = None
     jobs: int = 1
+    count_timed_jobs: Callable[[], int] | None = None
     fixtures: tuple[str, ...] = ()
     has_terminal: bool = False
     extend_timeout: Callable[[], None] = lambda: None
@@ -97,7 +99,7 @@ class ExploreOptions:
             self.notes[key] = f"{self.notes.get(key, '')} {sentence}".lstrip()
 
     def note_one_job(self, reason: str) -> None:
-        """Note why the test does not use the jobs that were asked for."""
+        """Note why the test does not use its jobs."""
         if self.jobs > 1:
             self.notes["jobs"] = f"used one job, because {reason}"
 

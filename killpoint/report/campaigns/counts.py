@@ -9,10 +9,11 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
+from itertools import filterfalse
 
 import msgspec
 
-from ...properties.history import Complete, Invoke, Observe, Outcome
+from ...properties.history import Complete, Invoke, Observe, Outcome, is_revocation
 from ...properties.judged import Judged
 from ...properties.verdict import Status, Verdict
 from ...sim.base.doubts import Doubt
@@ -262,7 +263,7 @@ class Counts(msgspec.Struct):
         forked: set[str | None] = set()
         seen = {f"kill point {name}" for name in record.statistics.boundaries}
         observed = set(self.observed)
-        for event in record.history:
+        for event in filterfalse(is_revocation, record.history):
             if isinstance(event, Observe):
                 observed.update(event.values)
                 seen.update(f"{name} {event.values[name]}" for name in ("role", "phase") if name in event.values)
@@ -335,7 +336,7 @@ class Counts(msgspec.Struct):
 
     def _add_call_errors(self, record: Record) -> None:
         if not all(outcomes.get("ok") for outcomes in self.operations.values()):
-            for operation in record.history.operations:
+            for operation in record.history.client_calls:
                 if operation.outcome is not Outcome.OK:
                     _count(self.call_errors.setdefault(operation.function, {}), label_call_error(operation))
         self._trim_call_errors()

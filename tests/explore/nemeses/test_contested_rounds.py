@@ -36,7 +36,7 @@ def test_the_default_search_finds_a_vote_that_is_counted_twice(seed):
 
 
 @pytest.mark.medium
-def test_contested_elections_keep_the_budget_and_need_a_system_without_operations():
+def test_contested_elections_keep_the_budget_and_need_a_leader_if_there_are_operations():
     drawn = generate_named(election_votes.Good, 1, 0, nemesis="contested-elections", budget=QUORUM_SAFE)
     assert (drawn.nemeses[0], drawn.schedule.budget) == ("contested-elections", QUORUM_SAFE)
     assert "contested-elections" not in generate_named(Paxos, 1, 0, nemesis="contested-elections,poisson").nemeses

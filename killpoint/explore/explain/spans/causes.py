@@ -25,6 +25,7 @@ from typing import Any
 
 import trio
 
+from ....properties.history import THIEF
 from ....report.segments import segment_of
 from ....sim.cpython.bytecode import is_return
 from ....sim.interpose.threaded.asyncio_iterations import call_soon
@@ -122,6 +123,8 @@ class Causes:
             return self._open_calls[host]
         number = self._current.get()
         cause = self._threads.get(id(here.thread)) if number is None else self.spans[number]
+        if host == THIEF and cause is not None and cause.kind == "call":  # unlike a client, the thief works on between its operations
+            cause = None
         return cause if cause is not None and cause.host == host else self._find_start(host)
 
     def _find_start(self, host: str) -> Span:

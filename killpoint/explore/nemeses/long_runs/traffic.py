@@ -7,13 +7,13 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Collection, Mapping, Sequence
-from itertools import cycle
+from itertools import cycle, filterfalse
 from math import inf
 from statistics import median
 
 from msgspec.structs import replace
 
-from ....properties.history import INFO, OK, Complete, Invoke
+from ....properties.history import INFO, OK, Complete, Invoke, is_revocation
 from ....sim.scenario import OperationSpec
 from ....sim.scenario.keys import is_pool, is_read, list_chosen_keys, may_remove
 from ....sim.schedule import MAX_COUNT, Call, Load
@@ -200,7 +200,7 @@ class Traffic:
 
     def _count_calls(self) -> None:
         history = self._run.world.event_log.history
-        for event in history[self._events_seen :]:
+        for event in filterfalse(is_revocation, history[self._events_seen :]):
             if isinstance(event, Invoke):
                 self._invoked_at[event.operation] = event.time
             elif isinstance(event, Complete):

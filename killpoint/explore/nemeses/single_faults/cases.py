@@ -24,6 +24,7 @@ __all__ = [
     "Rank",
     "Request",
     "choose_plainest",
+    "defer_repeats",
     "group_by_kind",
     "interleave",
     "list_deployments",
@@ -93,6 +94,7 @@ class Case(NamedTuple):
         operation: The operation that runs while the fault holds such a thread.
         rank: Its part of the list.  The first cases of each host and of each point have an order of their own.
         key: The identity of a case at an injection point, which holds in a run with other calls too.
+        code: The role, the event and the running lines at its injection point, or None if the lines are not known.
     """
 
     name: str
@@ -111,6 +113,7 @@ class Case(NamedTuple):
     operation: str = ""
     rank: Rank = Rank.LATER
     key: Hashable = None
+    code: Hashable = None
 
 
 def list_timed_cases(scenario: type[Scenario], mutant: str | None, seed: int, jobs: Collection[str] = ()) -> list[Case]:
@@ -223,6 +226,29 @@ def widen_partition(fault: Partition, samples: Iterable[Fault]) -> Partition:
     alike = [each for each in cuts if (each.target, each.shape) == (fault.target, fault.shape)]
     widest = max([fault, *alike], key=lambda each: (each.clients, len(each.groups())))
     return vary_fault(widest, duration=fault.duration)
+
+
+def defer_repeats(cases: Sequence[Case], scenario: type[Scenario], *, kept: int) -> list[Case]:
+    """Move the cases to the end that repeat an earlier one on another replica, or at the same lines.  The first `kept` stay."""
+    seen: set[Hashable] = set()
+    firsts: list[Case] = []
+    repeats: list[Case] = []
+    for place, case in enumerate(cases):
+        subject = _find_subject(case, scenario)
+        is_repeat = case.rank is Rank.LAST or (subject is not None and subject in seen)
+        (repeats if is_repeat and place >= kept else firsts).append(case)
+        seen.add(subject)
+    return firsts + repeats
+
+
+def _find_subject(case: Case, scenario: type[Scenario]) -> Hashable:
+    """Return a value that is equal for cases that test the same code, or None for a case that has no equal."""
+    if case.hit is not None:
+        return case.code
+    program = scenario.hosts.get(getattr(case.fault, "target", ""))
+    if case.fault is None or program is None or case.request or case.handshake or case.is_periodic:
+        return None
+    return repr(program), case.fault.kind(), case.is_long  # the `repr` of an app omits the arguments in which replicas differ
 
 
 def spread_costly(cases: Sequence[Case]) -> list[Case]:

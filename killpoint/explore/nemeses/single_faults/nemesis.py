@@ -17,13 +17,13 @@ from ....sim.schedule import QUORUM_SAFE, UNLIMITED, Action, Inject, Noise
 from ....sim.session import Session, open_unjudged, run_with
 from ...calibration import Calibration
 from ...inspection.arguments import argument_drawer
-from ...inspection.cost import is_expensive, list_apps
+from ...inspection.cost import is_expensive, is_replicated, list_apps
 from ..base import BACKGROUND, built_in
 from ..context import Context
 from ..long_runs.nemesis import confirm_long_run
 from ..rehearsed.rehearsal import sample_faults
 from ..window import await_return
-from .cases import Case, Rank, list_timed_cases, widen_partition
+from .cases import Case, Rank, defer_repeats, list_timed_cases, widen_partition
 from .player import Player, measure_unit
 from .survey import Survey
 
@@ -229,6 +229,8 @@ def _survey(outer: Context, variant: int, *, has_load: bool = True) -> Listing:
             first = _BEFORE_COMMITS if is_expensive(ctx.scenario) else len(cases)
             cases[first:first] = survey.list_after_commits()
             cases += survey.finish(has_outages=not variant)
+    if is_expensive(ctx.scenario) and is_replicated(ctx.scenario):  # its search ends early in the list
+        cases = defer_repeats(cases, ctx.scenario, kept=first)
     if variant:
         settings = ", ".join(f"{name}={value!r}" for name, value in ctx.header.settings.items())
         cases = [case._replace(name=f"{case.name} with {settings}", variant=variant) for case in cases]

@@ -75,6 +75,7 @@ class Points:
         self._starting = set(list_apps(self._ctx.scenario))
         self._hit = -1
         self._identity: Hashable = None
+        self._code: Hashable = None
         self._ordinals: Counter[tuple[str, str]] = Counter()
         self._previous: dict[str, str] = {}
         """For each host, its latest disk operation or kill point, or `CLIENT` if it has answered a client since."""
@@ -143,6 +144,7 @@ class Points:
         """Count a pass, and return the identity of its point among those that look alike."""
         player = self._player
         stack = find_call_site(site).lines
+        self._code = (machine.observed.get("role"), site.event, stack) if stack else None
         if self._is_replicated or machine.name in player.rehearsal.servers:  # most of their hits do not belong to the present call
             return key, stack
         if player.operation is None:
@@ -237,6 +239,7 @@ class Points:
             return
         shapes = [self._find_shape(self._machines[host]) for host in ctx.hosts]
         key = self._identity = previous, *sorted((shape.files, shape.names > 0) for shape in shapes)
+        self._code = None
         if key not in self._points:
             keeps = _SHARED_STATES if any(shape.units for shape in shapes) else _SHARED_STATES[:1]
             losses: list[Fault] = [PowerLoss(target="all", keep=keep, duration=AT_ONCE) for keep in keeps]
@@ -249,7 +252,7 @@ class Points:
     def _make_cases(self, point: Point, faults: list[Fault]) -> list[Case]:
         allowed = filter(self._ctx.contract.allows, faults)
         at_start = Boundary(point.host, point.event, point.ordinal) if self._is_at_start(point) else None
-        case = Case("", None, self._hit, self._player.is_loading, at_start=at_start, work=self._log.work)
+        case = Case("", None, self._hit, self._player.is_loading, at_start=at_start, work=self._log.work, code=self._code)
         return [
             case._replace(name=f"{_name(fault)} {_locate(point)}", fault=fault, key=(self._identity, _name(fault))) for fault in allowed
         ]

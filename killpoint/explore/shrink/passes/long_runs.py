@@ -88,7 +88,7 @@ def try_one_action(runner: CandidateRunner) -> None:
     candidates = []
     if loads := _list_loads(schedule):
         _, busiest = max(loads, key=lambda each: _count_started(record, each[0]))
-        count = min(max(len(record.history.operations) - len(record.read_back), busiest.count), MAX_COUNT)
+        count = min(max(len(record.history.client_calls) - len(record.read_back), busiest.count), MAX_COUNT)
         candidates.append(schedule.replace(actions=(replace(busiest, at=min(busiest.at, LONG_RUN), count=count),), calm_at=0.0))
     struck = [schedule.actions[strike.action] for strike in record.strikes if strike.struck]
     outages = [action for action in struck if isinstance(action, Inject) and action.fault.duration > LONG_RUN]

@@ -12,7 +12,7 @@ def delete_after_last_success(runner: CandidateRunner) -> None:
     evidence = record.failure.evidence if record.failure else None
     stalled = {record.history.operation(number).function for number in evidence.operations[-1:]} if evidence else set()
     end = find_last_time(actions)
-    calls = [call for call in record.history.operations if call.invoked_at <= end and (not stalled or call.function in stalled)]
+    calls = [call for call in record.history.client_calls if call.invoked_at <= end and (not stalled or call.function in stalled)]
     success = max((call.invoked_at for call in calls if call.ok), default=0.0)
     # The stall may begin only with the next call, as when a fault interrupts it.
     failure = next((call.completed_at or end for call in calls if call.invoked_at > success), end)

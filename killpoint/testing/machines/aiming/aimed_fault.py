@@ -107,5 +107,5 @@ def _has_other_call(record: Record, aim: Aim, strike: Strike) -> bool:
     """Return True if a call has begun while a step was held, or two calls were open then."""
     hold = getattr(record.schedule.actions[strike.action], "fault", None)
     end = aim.time + getattr(hold, "seconds", 0.0)
-    calls = [call for call in record.history.operations if call.invoked_at < end and (call.completed_at or inf) > aim.time]
+    calls = [call for call in record.history.client_calls if call.invoked_at < end and (call.completed_at or inf) > aim.time]
     return len(calls) > 1 or any(call.invoked_at > aim.time for call in calls)

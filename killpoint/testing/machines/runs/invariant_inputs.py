@@ -31,9 +31,9 @@ class Inputs(Flag):
     FAULTS = auto()
     """The hosts that are down or paused, or the cut links."""
     STATE = auto()
-    """The hosts' observations, or the time."""
+    """The hosts' observations or files, or the time."""
     PREDICTION = auto()
-    """The hosts' observations, together with the history or with data from an earlier check."""
+    """The hosts' observations or files, together with the history or with data from an earlier check."""
 
 
 class _Code:
@@ -117,7 +117,7 @@ def find_inputs(machine: RuleBasedStateMachine, invariant: Invariant) -> Inputs:
             inputs |= Inputs.MODEL
     if code.used & {"down", "paused", "cuts"}:
         inputs |= Inputs.FAULTS
-    if code.used & {"observed", "find", "now"}:
+    if code.used & {"observed", "find", "files", "now"}:
         inputs |= Inputs.STATE
         if attributes or code.used & {"history", "graph"}:
             inputs |= Inputs.PREDICTION

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from hypothesis.errors import HypothesisException
 from hypothesis.stateful import RuleBasedStateMachine
 
-from ....properties.history import Invoke
+from ....properties.history import Invoke, is_revocation
 from ....sim.base.doubts import Doubt, Severity
 from ....sim.scenario import Scenario
 from ....sim.schedule import Inject
@@ -82,7 +82,7 @@ class RecoveryCheck:
             return
         drawn = [name for name, spec in self._standard.operations().items() if spec.weight > 0]
         calls = [event for event in world.event_log.history[self._position :] if isinstance(event, Invoke)]
-        if all(call.function in drawn for call in calls):
+        if all(call.function in drawn or is_revocation(call) for call in calls):
             return
         self._outdated |= Inputs.MODEL
         if before != self._observed:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import warnings
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import timedelta
 from math import inf
 
@@ -86,6 +86,8 @@ def configure(kind: type[MachineCore], assigned: settings, options: ExploreOptio
     count = _count(kind, chosen, options, own=own)
     default = Length(PROFILES["default"], DEFAULT_MOST, DEFAULT_SECONDS, DEFAULT_LIMIT)
     length = default if count is None else Length(count, count)
+    if count is None and options.count_timed_jobs is not None:
+        options = replace(options, jobs=options.count_timed_jobs())
     reuses = is_random and Phase.reuse in chosen.phases
     return Config(options, name, chosen, as_seed(seed), length, chosen.database, reuses, source)
 

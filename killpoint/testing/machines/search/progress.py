@@ -235,7 +235,7 @@ class Progress:
         tally.given_doubts += check_sought_names(self.sought, tally.observed, self._scenario)
         if self._is_out_of_time():
             message = f"Only {tally.schedules:,} of the usual {length.least:,} schedules ran within the time limit of {length.limit:g} s."
-            remedy = "Set examples= or --killpoint-examples to run more, or --killpoint-jobs to use more cores."
+            remedy = "Set examples= or --killpoint-examples to run more."
             tally.given_doubts.append(Doubt("few-schedules", Severity.WARNING, message, remedy))
 
     def _novelty_line(self) -> str:
