@@ -25,7 +25,7 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Literal, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Literal, TypeAlias
 
 from ._support.unmasked_files import write_unmasked
 from .graph_events import TraceEventLike, describe_event, history_events
@@ -38,7 +38,6 @@ if TYPE_CHECKING:
 
 __all__ = [
     "HAPPENED_BEFORE",
-    "Cycle",
     "HistoryGraph",
     "Node",
     "TraceEventLike",
@@ -55,8 +54,6 @@ __all__ = [
     "history_graph",
     "list_evidence_nodes",
     "operations_of",
-    "reads_from",
-    "register_cycles",
     "write_graphml",
 ]
 
@@ -67,19 +64,6 @@ HistoryGraph: TypeAlias = "nx.MultiDiGraph[Node]"
 """The type of graph that `history_graph` returns."""
 
 HAPPENED_BEFORE = frozenset({"process", "program", "cause", "invoke", "complete"})
-
-
-class Cycle(NamedTuple):
-    """A cycle of ordering constraints that proves a register history not linearizable.
-
-    In each pair of `steps`, the first operation must precede the second.  A read of a value that was never written is paired with itself.
-    """
-
-    steps: tuple[tuple[Operation, Operation], ...]
-
-    def words(self) -> list[str]:
-        """Return one line of text for each edge."""
-        return [f"{first.describe()}   must come before   {second.describe()}" for first, second in self.steps]
 
 
 def history_graph(operations: Iterable[Operation], trace: Iterable[TraceEventLike] = ()) -> HistoryGraph:
@@ -232,14 +216,6 @@ def duplicates(graph: HistoryGraph, select: Callable[[Operation], Iterable[Value
     return {item: sources for item, sources in found.items() if len(sources) > 1}
 
 
-def reads_from(graph: HistoryGraph, write: str = "write", read: str = "read") -> list[tuple[int, int]]:
-    """Return the reads-from relation as pairs of operation ids, (write, read).
-
-    A read is included only if exactly one write can have written its result.  `write` and `read` are the function names to look for.
-    """
-    return [(source.id, reader.id) for source, reader in _pair_reads_with_writes(operations_of(graph), write, read)]
-
-
 def _pair_reads_with_writes(operations: Sequence[Operation], write: str, read: str) -> Iterator[tuple[Operation, Operation]]:
     writers: dict[Value, list[Operation]] = {}
     for operation in operations:
@@ -265,83 +241,6 @@ def _pair_gets_with_puts(operations: Sequence[Operation]) -> Iterator[tuple[Oper
             sources = writers.get((operation.argument, operation.result), ())
             if len(sources) == 1:
                 yield sources[0], operation
-
-
-def register_cycles(graph: HistoryGraph, initial: Value = None) -> list[Cycle]:
-    """Find the cycles that make a register history with unique writes not linearizable.
-
-    In a linearization, all operations on one value are contiguous, with the write first.  So if any of them precedes an operation on
-    another value in real time, the whole first group precedes the second.  The history is linearizable if and only if this order of groups
-    is acyclic and no read returned before its write was invoked.
-
-    Cost: quadratic in the number of values.  Use it for small runs and to cross-check the search.
-
-    Args:
-        graph: The history graph.
-        initial: The register's initial value.
-
-    Returns:
-        The cycles, or an empty list if the history is linearizable.
-
-    Raises:
-        ValueError: a value is written twice, the initial value is written, or an operation is neither `write` nor `read`.
-    """
-    import networkx as nx  # noqa: PLC0415  # half a second
-
-    writes, reads = _group_by_value(operations_of(graph), initial)
-    for value, members in reads.items():
-        if value in writes:
-            early = next((read for read in members if _precedes(read, writes[value])), None)
-            if early is not None:
-                return [Cycle(((early, writes[value]), (writes[value], early)))]
-        elif value != initial:
-            return [Cycle(((members[0], members[0]),))]
-    values = [*dict.fromkeys([*reads, *(value for value, write in writes.items() if write.completed is not None)])]
-    groups = {value: [*([writes[value]] if value in writes else []), *reads.get(value, [])] for value in values}
-    orders: nx.DiGraph[int] = nx.DiGraph()
-    witnesses: dict[tuple[int, int], tuple[Operation, Operation]] = {}
-    for first, value in enumerate(values):
-        for second, other in enumerate(values):
-            if first != second and (witness := _find_precedence_witness(groups[value], groups[other], value not in writes)):
-                orders.add_edge(first, second)
-                witnesses[first, second] = witness
-    cycles = []
-    for component in nx.strongly_connected_components(orders):
-        if len(component) > 1:
-            inside = orders.subgraph(sorted(component))
-            cycles.append(Cycle(tuple(witnesses[edge[0], edge[1]] for edge in nx.find_cycle(inside))))
-    return sorted(cycles, key=lambda cycle: min(first.invoked for first, _second in cycle.steps))
-
-
-def _group_by_value(operations: Sequence[Operation], initial: Value) -> tuple[dict[Value, Operation], dict[Value, list[Operation]]]:
-    writes: dict[Value, Operation] = {}
-    reads: dict[Value, list[Operation]] = {}
-    for operation in operations:
-        if operation.function not in ("write", "read"):
-            raise ValueError(f"{operation.describe()}: register_cycles supports only write and read operations")
-        if operation.function == "read" and operation.ok:
-            reads.setdefault(operation.result, []).append(operation)
-        elif operation.function == "write" and (operation.ok or operation.pending):
-            if operation.argument in writes or operation.argument == initial:
-                raise ValueError(f"{operation.describe()}: this value is written twice, so a read of it does not identify its write")
-            writes[operation.argument] = operation
-    return writes, reads
-
-
-def _precedes(first: Operation, second: Operation) -> bool:
-    return first.completed is not None and first.completed < second.invoked
-
-
-def _find_precedence_witness(
-    first: Sequence[Operation], second: Sequence[Operation], is_initial: bool
-) -> tuple[Operation, Operation] | None:
-    """Return two operations that prove that the first group precedes the second, or None.  The initial value precedes all others."""
-    last = max(second, key=lambda operation: operation.invoked)
-    if is_initial:
-        return first[0], last
-    done = [operation for operation in first if operation.completed is not None]
-    early = min(done, key=lambda operation: operation.completed or 0, default=None)
-    return (early, last) if early is not None and _precedes(early, last) else None
 
 
 def causal_past(graph: HistoryGraph, *ends: Node) -> HistoryGraph:

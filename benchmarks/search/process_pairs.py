@@ -1,4 +1,4 @@
-"""Measure whether the default search finds the bugs in `process_bugs/`, and whether it accepts their corrections.
+"""Measure whether the default search finds the bugs in `systems/process_bugs/`, and whether it accepts their corrections.
 
     python -m benchmarks.search.process_pairs [--schedules 100] [--clean 30] [--seed 1] [CASE ...]
 

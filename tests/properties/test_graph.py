@@ -11,19 +11,9 @@ import pytest
 from histories import operation, random_history
 from test_search_against_oracle import register_answer, register_call, unique_writes
 
-from killpoint.properties import Operation, Outcome, Register, Status
-from killpoint.properties.graph import (
-    HistoryGraph,
-    causal_past,
-    causal_words,
-    duplicates,
-    history_graph,
-    operations_of,
-    reads_from,
-    register_cycles,
-)
+from killpoint.properties import Operation, Outcome, Register
+from killpoint.properties.graph import HistoryGraph, causal_past, causal_words, duplicates, history_graph, operations_of
 from killpoint.properties.history import Value
-from killpoint.properties.linearizability.checker import analyse
 
 
 def edges(graph: HistoryGraph, kind: str) -> set[tuple[int, int]]:
@@ -66,7 +56,6 @@ def test_reads_from_needs_one_writer() -> None:
         operation(7, "read", None, "d", span=(14, 15)),
     ]
     graph = history_graph(history)
-    assert reads_from(graph) == [(0, 3)]
     assert edges(graph, "reads-from") == {(0, 3)}
     assert operations_of(graph) == history
 
@@ -77,28 +66,6 @@ def test_duplicates_name_their_operations() -> None:
     assert duplicates(graph, lambda one: (one.result,)) == {7: [0, 2]}
     assert duplicates(graph, lambda one: (one.argument,)) == {}
     assert duplicates(graph, lambda one: None) == {}
-
-
-@pytest.mark.medium
-def test_cycles_agree_with_the_search() -> None:
-    source = random.Random("cycles")
-    found = {True: 0, False: 0}
-    for _ in range(700):
-        history = random_register(source, source.randrange(1, 12))
-        cycles = register_cycles(history_graph(history))
-        valid = analyse(Register(), history).status is Status.VALID
-        assert valid is (not cycles), [one.describe() for one in history]
-        for cycle in cycles:
-            assert len(cycle.words()) == len(cycle.steps) >= 1
-        found[valid] += 1
-    assert min(found.values()) > 100, found
-
-
-def test_register_cycles_rejects_unsupported_histories() -> None:
-    twice = [operation(0, "write", 1, span=(0, 1)), operation(1, "write", 1, span=(2, 3))]
-    for history in (twice, [operation(0, "write", None)], [operation(0, "cas", (1, 2))]):
-        with pytest.raises(ValueError, match=r"p[01] (write|cas)"):
-            register_cycles(history_graph(history))
 
 
 @dataclass(frozen=True)
