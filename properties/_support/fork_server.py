@@ -24,7 +24,7 @@ from .interruption import check_watcher
 if sys.platform != "win32":
     import fcntl
 
-__all__ = ["ForkServer", "NoAnswerError"]
+__all__ = ["ForkServer", "NoAnswerError", "is_served", "unpack"]
 
 _Result = TypeVar("_Result")
 
@@ -60,6 +60,19 @@ class ForkServer:
         """Whether the fork has succeeded, and the server was not closed."""
         return self._control is not None
 
+    def has_class(self, kind: type) -> bool:
+        """Return True if the server is running, and the class is older than it."""
+        return self.is_running and id(kind) in self._classes
+
+    def pack(self, function: Callable[[], object]) -> bytes:
+        """Return a function in the form in which a child can `unpack` it.  Raise `NoAnswerError` if it cannot be pickled."""
+        packed = io.BytesIO()
+        try:
+            _Pickler(packed, self._classes).dump(function)
+        except Exception as error:  # a user's value may raise anything
+            raise NoAnswerError from error
+        return packed.getvalue()
+
     def call(self, function: Callable[[], _Result]) -> _Result:
         """Return the result of a function in a new child.  Both are pickled.  The child is killed if the wait is interrupted.
 
@@ -68,18 +81,14 @@ class ForkServer:
         """
         if self._control is None:
             raise NoAnswerError
-        request = io.BytesIO()
-        try:
-            _Pickler(request, self._classes).dump(function)
-        except Exception as error:  # a user's value may raise anything
-            raise NoAnswerError from error
+        request = self.pack(function)
         with check_watcher.outside_hosts():
             channel, remote = _connect()
             try:
                 with channel, channel.makefile("rb") as replies:
                     with remote:
                         socket.send_fds(self._control, [b"."], [remote.fileno()])
-                    channel.sendall(request.getbuffer())
+                    channel.sendall(request)
                     return pickle.load(replies)  # type: ignore[no-any-return]  # noqa: S301  # sent by our own child
             except (ConnectionError, EOFError, pickle.UnpicklingError) as error:
                 raise NoAnswerError from error
@@ -93,6 +102,19 @@ class ForkServer:
             if os.getpid() == self._owner:
                 control.shutdown(socket.SHUT_RDWR)  # forked workers may still hold the descriptor
                 os.waitpid(self._pid, 0)
+
+
+def unpack(packed: bytes) -> Any:
+    """Return, in a child, the function that its server has packed.  Raise `NoAnswerError` if it needs a class that the child lacks."""
+    try:
+        return pickle.loads(packed)  # noqa: S301  # sent by our own parent
+    except Exception as error:  # a user's value may raise anything
+        raise NoAnswerError from error
+
+
+def is_served() -> bool:
+    """Return True in the child that runs a call."""
+    return bool(_served_classes)
 
 
 def _connect() -> tuple[socket.socket, socket.socket]:

@@ -12,7 +12,8 @@ certain violations:
   distributed locking").
 
 An `acquire`, `renew` or `write` of unknown outcome proves nothing.  A `release` of unknown outcome may end any later lease of its client,
-and a `release` concurrent with an `acquire` may end that grant.  Such leases do not count as held.  Failed operations are ignored.
+and a `release` concurrent with an `acquire` may end that grant.  Such leases do not count as held.  Failed operations are ignored.  So
+are those that return false, because a correct server may refuse a free lease, as it does after a restart.
 
 For locks with tokens but no expiry, use `FencedMutex`.
 """
@@ -34,6 +35,7 @@ from ..batch_monitor import BatchMonitor
 from ..history import OK, Operation, Value, clients_of, render
 from ..judged import Need, list_attempted_need
 from ..models.revealing import RevealingOperations
+from ..refusals import refused
 from ..specification import SpecificationError
 from ..verdict import Monitor, Verdict
 from .findings import Findings, count_noun, describe_completion
@@ -100,6 +102,7 @@ class Lease(Workload):
 
     def _kp_list_contention_need(self, operations: Sequence[Operation]) -> list[Need]:
         """Return the need that a call competes with a lease, because only then can two overlap.  A test of fencing needs no such call."""
+        operations = refused(operations, self.functions)
         is_met = any(one.function == "write" and one.outcome is OK for one in operations)
         requests = [one for one in operations if one.function in ("acquire", "renew") and one.completed_at is not None]
         held_until = -inf
@@ -124,7 +127,7 @@ class Lease(Workload):
             SpecificationError: A lease operation is malformed.
         """
         given = sorted(operations, key=attrgetter("invoked"))
-        chosen = [one for one in given if one.function in self.functions]
+        chosen = refused([one for one in given if one.function in self.functions], self.functions)
         if not chosen:
             return super().judge(())
         with gc_disabled():

@@ -15,7 +15,7 @@ import pytest
 from cli_runs import Killpoint
 
 from killpoint.checking import check
-from killpoint.checking.limits import Limits, available_megabytes, resident_megabytes
+from killpoint.checking.limits import DEFAULT_TIMEOUT, Limits, available_megabytes, resident_megabytes
 from killpoint.properties import Status
 from killpoint.properties._support.interruption import Interrupted
 
@@ -370,3 +370,20 @@ def test_an_existing_alarm_still_fires_on_time() -> None:
     finally:
         signal.setitimer(signal.ITIMER_REAL, 0.0)
         signal.signal(signal.SIGALRM, before)
+
+
+@pytest.mark.parametrize(("seconds", "passed", "is_over"), [(DEFAULT_TIMEOUT, 70, False), (DEFAULT_TIMEOUT, 301, True), (60.0, 70, True)])
+def test_only_the_default_limit_lets_an_idle_process_go_on(monkeypatch, seconds, passed, is_over):
+    real = time.monotonic
+    with pytest.raises(Interrupted) if is_over else contextlib.nullcontext(), monkeypatch.context() as patch, Limits(seconds) as limits:
+        patch.setattr(time, "monotonic", lambda: real() + passed)
+        limits.expired()
+
+
+def test_the_errors_of_faults_can_be_declared(killpoint: Killpoint) -> None:
+    Path("cards.py").write_text("class Card:\n    def pay(self, amount):\n        if amount > 9:\n            raise ValueError\n")
+    row = '{"process": 1, "f": "pay", "value": 5, "call": %d, "return": %d%s}\n'
+    Path("h.jsonl").write_text(row % (1, 2, "") + row % (3, 4, ', "status": "fail", "error": "not leader: n2"'))
+    ended = killpoint("check", "h.jsonl", "--model", "cards.py:Card", "--json")
+    assert (ended.code, "--fault-error='not leader'" in ended.document["reason"]) == (2, True)
+    assert killpoint("check", "h.jsonl", "--model", "cards.py:Card", "--fault-error=not leader").code == 0

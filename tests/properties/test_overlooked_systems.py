@@ -122,6 +122,13 @@ def test_the_report_shows_the_result_of_a_rejected_call():
     assert any("-> False" in line for line in verdict.evidence.lines)
 
 
+def test_a_lease_that_returned_false_was_not_granted():
+    assert [verdict_of(p.Lease(9), record(("acquire", "a", 1), ("acquire", "b", second))).status for second in (False, 2)] == [
+        "valid",
+        "invalid",
+    ]
+
+
 def test_a_users_model_gets_a_false_result_as_it_is():
     class Latch:
         def acquire(self):
