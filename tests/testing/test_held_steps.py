@@ -71,7 +71,7 @@ def search(system):
 
 @pytest.mark.nightly
 def test_a_held_request_of_a_rule_lands_after_later_calls():
-    with pytest.raises(PropertyFailedError, match=r"(?s)Linearizable.*delay .* reaches send"):
+    with pytest.raises(PropertyFailedError, match=r"(?s)Linearizable.*delay .* just before .* send"):
         search(Retrying)
 
 

@@ -40,5 +40,5 @@ def test_a_story_does_not_ask_to_keep_a_variable_across_a_rollback(tmp_path, mon
     with pytest.raises(PropertyFailedError, match="an old disk on desk") as failed:
         cluster.call("take")
     cluster.close()
-    assert "Story" in str(failed.value)
+    assert "Timeline, from" in str(failed.value)
     assert "across its restart" not in str(failed.value)
