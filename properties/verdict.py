@@ -20,6 +20,7 @@ from typing import Any, Literal, Protocol, TypeVar, get_args, runtime_checkable
 import msgspec
 
 from ._secrets.masking import mask
+from .evidence_rows import EvidenceRow, collect_rows
 from .history import EVENTS, REVOKE, Event, History, Observe, Operation, is_revocation, normalize_event
 
 __all__ = [
@@ -86,6 +87,7 @@ class Evidence(msgspec.Struct, frozen=True):
             `in-flight` for calls that never end, `lost` for missing `items`, `stall` for a missed deadline of recovery or service, or
             `other`.  A kind with one of these names is its own category.
         frames: The frames of the stacks in `lines`, which the simulator sets.
+        rows: The meanings of those `lines` that are more than text, which the built-in checkers set.
 
     Raises:
         ValueError: The category is unknown.
@@ -99,8 +101,7 @@ class Evidence(msgspec.Struct, frozen=True):
     items: tuple[int | str, ...] = ()
     category: _Category = "other"
     frames: tuple[WaitFrame, ...] = ()
-    idle: tuple[str, ...] = ()
-    """The `lines` about tasks that seem healthy.  A short report leaves them out."""
+    rows: tuple[EvidenceRow, ...] = ()
 
     def __post_init__(self) -> None:
         categories = get_args(_Category)
@@ -108,6 +109,14 @@ class Evidence(msgspec.Struct, frozen=True):
             raise ValueError(f"the evidence {self.kind!r} has the category {self.category!r}: choose from {', '.join(categories)}")
         if self.category == "other" and self.kind in categories:
             msgspec.structs.force_setattr(self, "category", self.kind)
+        if rows := collect_rows(self.lines):
+            msgspec.structs.force_setattr(self, "rows", self.rows + rows)
+            msgspec.structs.force_setattr(self, "lines", tuple(map(str, self.lines)))
+
+    def list_rows(self) -> list[EvidenceRow]:
+        """Return a row for each line.  A line keeps its type if a combined property indents it."""
+        typed = {row.text.strip(): row for row in self.rows}
+        return [msgspec.structs.replace(typed.get(line.strip(), EvidenceRow("")), text=line) for line in self.lines]
 
 
 def flatten_items(values: Iterable[object]) -> tuple[int | str, ...]:

@@ -7,13 +7,16 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
+from msgspec.structs import replace
+
 from ..properties._support.phrases import escape_unprintable
 from ..properties._support.time_format import format_intervals
+from ..properties.evidence_rows import EvidenceRow
 from ..properties.history import History, Operation, Outcome, render
 from ..properties.verdict import STATUS_PHRASES, Verdict
 from .formatting import call_text, clean, result_text
 
-__all__ = ["columns", "find_decisive_line", "indent_lines", "list_spellings", "operation_lines", "verdict_lines"]
+__all__ = ["columns", "indent_lines", "list_evidence_rows", "operation_lines", "verdict_lines"]
 
 
 def verdict_lines(verdict: Verdict, history: History | None = None) -> list[str]:
@@ -23,24 +26,22 @@ def verdict_lines(verdict: Verdict, history: History | None = None) -> list[str]
     """
     reason = verdict.reason.rstrip(".")
     lines = [f"{clean(verdict.name, 200)} {STATUS_PHRASES[verdict.status]}{': ' if reason else ''}{clean(reason, 2000)}."]
+    return lines + [row.text for row in list_evidence_rows(verdict, history)]
+
+
+def list_evidence_rows(verdict: Verdict, history: History | None = None) -> list[EvidenceRow]:
+    """Return the masked and indented rows of a verdict's evidence, after a row for each of its operations that it does not print."""
     if verdict.evidence is None:
-        return lines
-    details = [clean(line, 2000) for line in verdict.evidence.lines]
+        return []
+    operations = history.operations if history is not None else ()
     wanted = frozenset(verdict.evidence.operations)
-    named = [operation for operation in history.operations if operation.id in wanted] if history is not None else []
-    unlisted = [one for one in named if not any(line.startswith((*list_spellings(one), f"T{one.id} (")) for line in details)]
-    return [*lines, *indent_lines(operation_lines(unlisted, history.operations if history is not None else ())), *indent_lines(details)]
-
-
-def find_decisive_line(lines: Sequence[str], verdict: Verdict, history: History) -> int | None:
-    """Return the index of the row of the operation that cannot be linearized.  Other evidence ends with its conclusion, and gets None."""
-    if verdict.evidence is None or verdict.evidence.kind != "cannot-be-placed":
-        return None
-    decisive = verdict.evidence.operations[-1:]
-    calls = tuple(call for one in history.operations if one.id in decisive for call in list_spellings(one))
-    if not any(line.startswith(calls) for line in verdict.evidence.lines):
-        return None  # a row that `verdict_lines` adds explains nothing
-    return max((place for place, line in enumerate(lines) if line.lstrip().startswith(calls)), default=None)
+    named = [operation for operation in operations if operation.id in wanted]
+    rows = [replace(row, text=clean(row.text, 2000)) for row in verdict.evidence.list_rows()]
+    listed = {row.operation for row in rows}
+    plain = [row.text for row in rows if row.operation is None]  # a user's property has only such lines, and may begin one with a call
+    unlisted = [one for one in named if one.id not in listed and not any(line.startswith(_list_spellings(one)) for line in plain)]
+    added = [EvidenceRow(line, "call", one.id) for one, line in zip(unlisted, operation_lines(unlisted, operations), strict=True)]
+    return [replace(row, text=f"    {row.text}") for row in (*added, *rows)]
 
 
 def operation_lines(operations: Sequence[Operation], history: Sequence[Operation] = ()) -> list[str]:
@@ -60,7 +61,7 @@ def _format_call(operation: Operation) -> str:
     return clean(f"{operation.process} {call_text(operation.function, operation.argument)}", 100)
 
 
-def list_spellings(operation: Operation) -> tuple[str, ...]:
+def _list_spellings(operation: Operation) -> tuple[str, ...]:
     """Return the texts with which a checker may begin the row of an operation: `c1 put('k', 1)` and `c1 put(('k', 1))`."""
     calls = call_text(operation.function, operation.argument), f"{operation.function}({render(operation.argument)})"
     return tuple(clean(f"{operation.process} {call}", 2000) for call in calls)

@@ -13,6 +13,7 @@ from collections.abc import Hashable, Iterable, Sequence
 from typing import NamedTuple
 
 from .._support.time_format import format_intervals
+from ..evidence_rows import type_line
 from ..history import Operation, Outcome, Value, render
 from ..linearizability.explanation import align_columns
 from ..models.independent import Independent
@@ -114,7 +115,8 @@ def extract_accesses(specification: Specification, operations: Iterable[Operatio
 def format_noted_operations(*rows: tuple[Operation, str]) -> tuple[str, ...]:
     """Format (operation, note) pairs as aligned lines, such as `c1 read() -> 3   0.100 s .. 0.141 s   note`."""
     times = format_intervals([operation for operation, _note in rows])
-    return (*align_columns([(operation.describe(), when, note) for (operation, note), when in zip(rows, times, strict=True)]),)
+    lines = align_columns([(operation.describe(), when, note) for (operation, note), when in zip(rows, times, strict=True)])
+    return tuple(type_line(line, "text" if note else "call", operation.id) for line, (operation, note) in zip(lines, rows, strict=True))
 
 
 def build_evidence(kind: str, lines: Iterable[str], operations: Sequence[Operation]) -> Evidence:

@@ -27,6 +27,7 @@ from dataclasses import dataclass, field, replace
 
 from .._support.interruption import CheckScope, keep_violation
 from ..batch_monitor import BatchMonitor
+from ..evidence_rows import type_line
 from ..history import Operation
 from ..linearizability.checker import analyse, parts_of
 from ..linearizability.search_progress import suggest_search_hints
@@ -182,7 +183,9 @@ class SequentiallyConsistent:
         order = search.longest_order()
         placed = order[-PLACED:]
         earlier = len(order) - len(placed)
-        lines = [f"(an order of {earlier} earlier operation{'' if earlier == 1 else 's'}, then)"] if earlier else []
+        lines: list[str] = (
+            [type_line(f"(an order of {earlier} earlier operation{'' if earlier == 1 else 's'}, then)", "omission")] if earlier else []
+        )
         refused = [(one, why or "could come next, but leads no further") for one, why in rows[:SHOWN]]
         lines += format_noted_operations(*((one, "") for one in placed), *refused)
         if len(rows) > SHOWN:

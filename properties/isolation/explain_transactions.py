@@ -12,6 +12,7 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 
 from .._support.time_format import Places
+from ..evidence_rows import type_line
 from ..history import FAIL, INFO, OK, Operation, Value, render
 
 __all__ = [
@@ -113,4 +114,4 @@ def format_legend_line(name: str, operation: Operation, did: Sequence[str]) -> s
     """Return a legend line such as `T7 (process 1, line 12): append 3 to x, read y = [1 2] -> ok`."""
     error = operation.error or ""
     why = f" ({error if len(error) <= LONGEST else f'{error[:LONGEST]}...'})" if error else ""
-    return f"{name}: {', '.join(did) or 'nothing'} -> {OUTCOMES[operation.outcome]}{why}"
+    return type_line(f"{name}: {', '.join(did) or 'nothing'} -> {OUTCOMES[operation.outcome]}{why}", "text", operation.id)

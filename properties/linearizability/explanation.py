@@ -11,6 +11,7 @@ from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 from .._support.time_format import Places, format_intervals
+from ..evidence_rows import type_line
 from ..history import Operation, Outcome, call_text, is_refusal, render
 from ..models.counter import Counter
 from ..models.queues import Container, FifoQueue, PriorityQueue, Stack
@@ -71,10 +72,13 @@ def explain(
     ids = {operation.id for operation, _note in rows}
     ended = {operation.id: operation for operation in whole if operation.id in ids}
     lines = _format_table([(ended.get(operation.id, operation), remark) for operation, remark in rows], result_filter, places)
+    lines = [
+        type_line(line, "call", one.id, refusal=remark if one is stuck else "") for line, (one, remark) in zip(lines, rows, strict=True)
+    ]
     if hidden:
-        lines.insert(0, f"(an order of {hidden} earlier operations, then)")
+        lines.insert(0, type_line(f"(an order of {hidden} earlier operations, then)", "omission"))
     if len(others) > SHOWN:
-        lines.append(f"(and {len(others) - SHOWN} more that could come next, none of which helps)")
+        lines.append(type_line(f"(and {len(others) - SHOWN} more that could come next, none of which helps)", "omission"))
     counted = isinstance(specification, Counter) and specification != given  # its initial value sums up operations that are not shown
     informative = note.startswith(NEVER_WRITTEN) or note.endswith(INVOKED_LATER) or counted
     if note and (others or not why.endswith(TOO_LATE) or informative):

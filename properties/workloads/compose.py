@@ -53,8 +53,9 @@ def composed(verdicts: Sequence[Verdict]) -> Verdict:
         # The combined reason already gives the first invalid verdict's reason.
         lines.append(f"{verdict.name} is {verdict.status.value}:{'' if verdict is worst else f' {verdict.reason}'}")
         lines += [f"    {line}" for line in verdict.evidence.lines] if verdict.evidence is not None else []
+    rows = tuple(row for verdict in verdicts if verdict.evidence is not None for row in verdict.evidence.rows)
     # Shrinking must preserve the failure, so the kind includes the property's name.
-    evidence = replace(worst.evidence, kind=f"{worst.name}: {worst.evidence.kind}", lines=tuple(lines))
+    evidence = replace(worst.evidence, kind=f"{worst.name}: {worst.evidence.kind}", lines=tuple(lines), rows=rows)
     failed = [verdict.name for verdict in verdicts if verdict.status is Status.INVALID]
     others = f" ({', '.join(failed[1:])} fail{'' if len(failed) > 2 else 's'} too)" if len(failed) > 1 else ""
     return Verdict(name, status, f"{worst.name}: {worst.reason}{others}", evidence)

@@ -6,6 +6,7 @@ import re
 from typing import NamedTuple
 
 from ...properties._secrets.masking import mask
+from ...properties.evidence_rows import type_line
 
 __all__ = ["KEPT_BYTES", "ErrorReply"]
 
@@ -20,15 +21,10 @@ class ErrorReply(NamedTuple):
     status: int
     body: bytes
 
-    @staticmethod
-    def is_described(line: str) -> bool:
-        """Return True for a result of `describe`."""
-        return line.partition(" ")[2].startswith("got status ")
-
     def describe(self, operation: str) -> str:
         """Return a line of evidence, without secrets."""
         text = " ".join(mask(self.body.decode(errors="replace")).split())
         if len(text) > _SHOWN:
             # The last word may be the start of a secret that only the report knows.
             text = re.sub(r'[^ ",<>]*$', "", text[:_SHOWN]) + "\u2026"
-        return f"{operation} got status {self.status}: {text}"
+        return type_line(f"{operation} got status {self.status}: {text}", "reply")

@@ -6,41 +6,37 @@ from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
+from ...properties.evidence_rows import EvidenceRow, RowKind, TypedLine, collect_rows
 from ...properties.verdict import Evidence, WaitFrame
 
-__all__ = ["FrameLine", "IdleLine", "assign_host", "replace_lines"]
+__all__ = ["FrameLine", "assign_host", "replace_lines"]
 
 
-class FrameLine(str):
+class FrameLine(TypedLine):
     """A line of a stack.  It cannot be encoded, so evidence must get it through `replace_lines`."""
 
     __slots__ = ("frames",)
     frames: Sequence[WaitFrame]
 
     @classmethod
-    def create(cls, text: str, *frames: WaitFrame) -> FrameLine:
-        """Return `text` with its frames."""
+    def create(cls, text: str, *frames: WaitFrame, kind: RowKind = "frame") -> FrameLine:
+        """Return `text` with its frames.  A summary of a whole stack has the `kind` `text`."""
         line = cls(text)
-        line.frames = frames
+        line.frames, line.row = frames, EvidenceRow(text, kind, file=frames[0].file if frames else "")
         return line
-
-
-class IdleLine(str):
-    """A line about a task that seems healthy."""
-
-    __slots__ = ()
 
 
 def assign_host(host: str, lines: Iterable[str]) -> list[str]:
     """Return the lines with `host` in each frame."""
     return [
-        FrameLine.create(line, *(replace(each, host=host) for each in line.frames)) if isinstance(line, FrameLine) else line
+        FrameLine.create(line, *(replace(each, host=host) for each in line.frames), kind=line.row.kind)
+        if isinstance(line, FrameLine)
+        else line
         for line in lines
     ]
 
 
 def replace_lines(evidence: Evidence, lines: Sequence[str]) -> Evidence:
-    """Return the evidence with these lines, and with their frames added."""
+    """Return the evidence with these lines, and with their frames and types added."""
     frames = tuple(frame for line in lines if isinstance(line, FrameLine) for frame in line.frames)
-    idle = tuple(str(line) for line in lines if isinstance(line, IdleLine))
-    return replace(evidence, lines=tuple(map(str, lines)), frames=evidence.frames + frames, idle=evidence.idle + idle)
+    return replace(evidence, lines=tuple(map(str, lines)), frames=evidence.frames + frames, rows=evidence.rows + collect_rows(lines))

@@ -8,8 +8,9 @@ from pathlib import PurePath
 from types import FrameType
 from typing import Any, Literal
 
+from ...properties.evidence_rows import type_line
 from ...properties.verdict import WaitFrame
-from ..base.frame_lines import FrameLine, IdleLine
+from ..base.frame_lines import FrameLine
 from ..base.frames import is_installed, is_program, is_standard, select_frames
 from .stacks import StackEntry, list_program_entries
 from .variable_names import list_variables
@@ -94,9 +95,9 @@ class WaitText:
         for summary, group in list(names.items())[:_STACKS]:
             text = f"{prefix}{_name_group([wait.name for wait in group])} {summary}"
             if _classify(group[0]) == "resource":
-                text = FrameLine.create(text, *_list_wait_frames(group[0], prefix.removesuffix(": ")))
+                text = FrameLine.create(text, *_list_wait_frames(group[0], prefix.removesuffix(": ")), kind="text")
             elif prefix and (group[0].is_timed or group[0].goal is UNKNOWN):  # a task in the background of a stall
-                text = IdleLine(text)
+                text = type_line(text, "idle")
             lines.append(text)
         if len(names) > _STACKS:
             lines.append(f"{prefix}{len(names) - _STACKS} more waits are not shown")

@@ -211,7 +211,7 @@ def test_the_short_report_of_a_server_without_free_workers_shows_their_lock_and_
 @pytest.mark.parametrize("room", [6, 8])
 def test_each_stack_keeps_its_first_frame_before_any_other_line(room):
     lines = ["call", "advice", "a waits", " a1", " a2", " a3", "b holds", " b1", " b2", "idle", "idle too"]
-    rows = fit_stacks(lines, room, [line.startswith(" ") for line in lines])
+    rows = fit_stacks(lines, room, [line.strip().removeprefix("at ").partition(":")[0] if line[0] == " " else None for line in lines])
     assert len(rows) == room
     assert [row for row in rows[:-1] if not row.endswith("2")] == ["call", "a waits", " a1", "b holds", " b1"]
 

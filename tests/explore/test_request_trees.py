@@ -19,7 +19,7 @@ from killpoint import KeyTheft, Scenario, faults, operation, unique
 from killpoint.cli import main
 from killpoint.explore.explain.failure import explain_failure
 from killpoint.explore.explain.spans import recorder
-from killpoint.explore.explain.wrong_answer import find_wrong_answer, locate_wrong_answer
+from killpoint.explore.explain.wrong_answer import find_wrong_answer
 from killpoint.properties import KeyValue, Linearizable, Register, RevocationEnforced
 from killpoint.report.failures.eliding import shorten_apart
 from killpoint.report.failures.timeline_html import failure_html
@@ -495,8 +495,8 @@ def test_a_refused_reply_is_not_the_answer():
     async def retrying(host):
         while True:
             message = await host.receive()
-            with suppress(TypeError):
-                host.send(message.sender, ["mutable"])
+            with suppress(Exception):
+                host.send("nobody", None)
             message.reply(None)
 
     rows = play(with_host(retrying)).ask("trace", "read")
@@ -505,7 +505,7 @@ def test_a_refused_reply_is_not_the_answer():
 
 def test_the_report_of_an_untraced_run_has_the_wrong_answer():
     report = explain_failure(run(Schedule("test", 1, WRITE_AND_READ), Journal), Journal)
-    assert locate_wrong_answer(report.record) == ("db", pytest.approx(0.501))
+    assert [row.text for row in report.story.rows if row.kind == "request" and not row.is_context] == ["'get'"]
 
 
 def test_a_question_lets_a_host_import_a_submodule_called_stdout(tmp_path, monkeypatch):

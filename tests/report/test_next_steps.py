@@ -37,7 +37,7 @@ def report(scenario, *actions):
 def test_a_short_stack_keeps_a_frame_of_each_package():
     files = ["/site-packages/net/a.py"] * 8 + ["/site-packages/pool/a.py"] * 8 + ["/app/main.py"] * 8
     lines = ["reason", *describe_wait([Frame(file, line, "f") for line, file in enumerate(files)], "")]
-    rows = fit_stacks(lines, 6, [line.startswith(" ") for line in lines])
+    rows = fit_stacks(lines, 6, [line.strip().removeprefix("at ").partition(":")[0] if line[0] == " " else None for line in lines])
     assert [row.split()[1] for row in rows[2:5]] == ["/site-packages/net/a.py:0", "/site-packages/pool/a.py:8", "/app/main.py:16"]
 
 

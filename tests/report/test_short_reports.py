@@ -12,8 +12,9 @@ import trio
 from killpoint import Call, Inject, Scenario, Schedule, operation, unique
 from killpoint.cli import main
 from killpoint.explore.explain.failure import explain_failure
-from killpoint.properties import Converges, Linearizable, Refusal, Register, Specification
+from killpoint.properties import Compose, Converges, Linearizable, Refusal, Register, Specification, verdict_of
 from killpoint.properties.consistency import SessionGuarantee
+from killpoint.properties.history import Complete, History, Invoke, Outcome
 from killpoint.report.failures.fitting import WIDTH, fit_lines, wrap_line
 from killpoint.report.failures.sections import fit_violation
 from killpoint.report.failures.story import SourceLine, Story, StoryRow
@@ -247,3 +248,13 @@ def test_a_result_of_none_is_named_if_a_users_model_refuses_it(is_about_result, 
         properties = (Linearizable(Never()),)
 
     assert run(Schedule("none", 0, (Call(0.1, "c1", "read"),)), Checked).failure.reason.startswith(headline)
+
+
+@pytest.mark.parametrize("combined", [False, True])
+def test_evidence_has_the_type_and_the_operation_of_each_line(combined):
+    history = History([Invoke(0, 0.0, "c1", 0, "read", None), Complete(1, 1.0, "c1", 0, Outcome.OK, 3)])
+    prop = Linearizable(Register())
+    evidence = verdict_of(Compose(prop) if combined else prop, history).evidence
+    [row] = [row for row in evidence.list_rows() if row.kind == "call"]
+    assert (row.operation, row.refusal.partition(":")[0]) == (0, "cannot be placed")
+    assert {type(line) for line in evidence.lines} == {str}

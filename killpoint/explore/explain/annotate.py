@@ -82,7 +82,7 @@ def _add_error_reply(verdict: Verdict, record: Record) -> Verdict:
     for call in reversed(record.history.operations):
         if call.id in evidence.operations and call.id in record.error_replies:
             line = record.error_replies[call.id].describe(call.function)
-            return verdict if line in evidence.lines else replace(verdict, evidence=replace(evidence, lines=(*evidence.lines, line)))
+            return verdict if line in evidence.lines else replace(verdict, evidence=replace_lines(evidence, (*evidence.lines, line)))
     return verdict
 
 

@@ -49,6 +49,7 @@ from ..text import (
     strike_text,
     verdict_lines,
 )
+from ..verdicts import list_evidence_rows
 from ..wire import build_statement_report, label_server_traffic
 from .layout import DiagramLayout, arrange
 from .spacetime_data import Item, evidence_items, table
@@ -158,10 +159,10 @@ def _names(heading: str, verdicts: Sequence[Verdict], status: Status) -> str:
 
 def _verdict(verdict: Verdict, record: Record, items: Sequence[Item], decisive: Item | None) -> str:
     """Return the verdict and its evidence as HTML.  A line about an event in the diagram gets its number and links to it."""
-    first, *rest = verdict_lines(verdict, record.history)
-    lines = [sub(" {2,}", "  ", line.strip()) for line in rest]
+    first, typed = verdict_lines(verdict)[0], list_evidence_rows(verdict, record.history)
+    lines = [sub(" {2,}", "  ", row.text.strip()) for row in typed]
     numbers = {id(item): number for number, item in enumerate(items, 1)}
-    matched = _match(lines, items)
+    matched = _match(lines, items, [row.operation for row in typed])
     rows = [_evidence_row(line, matched.get(place), numbers, decisive) for place, line in enumerate(lines)]
     left = [item for item in items if item not in matched.values()]
     further = [_evidence_row(_item_line(item), item, numbers, decisive) for item in left]
@@ -183,13 +184,14 @@ def _evidence_row(line: str, item: Item | None, numbers: dict[int, int], decisiv
     return f'<li data-event="{item.event.index}"><i class="number{last}">{numbers[id(item)]}</i>{escape_html(line)}</li>'
 
 
-def _match(lines: Sequence[str], items: Sequence[Item]) -> dict[int, Item]:
+def _match(lines: Sequence[str], items: Sequence[Item], operations: Sequence[int | None]) -> dict[int, Item]:
     """Map the positions of evidence lines to the items that they describe.
 
-    A line matches if it starts with the operation, or names the event's host with its index or time.  An unmatched event falls back to the
-    last free line that names its host.
+    `operations` has the operation of each typed line.  A plain line matches if it starts with the operation, or names the event's host
+    with its index or time.  An unmatched event falls back to the last free line that names its host.
     """
-    found: dict[int, Item] = {}
+    calls = {item.operation.id: item for item in items if item.operation is not None}
+    found = {place: calls.pop(number) for place, number in enumerate(operations) if number in calls}
     for exactly in (True, False):
         # Of two events at the same time on one host, the later one takes the later line.
         for item in (item for item in (reversed(items) if exactly else items) if item not in found.values()):
@@ -203,7 +205,7 @@ def _match(lines: Sequence[str], items: Sequence[Item]) -> dict[int, Item]:
 def _describes(line: str, item: Item, exactly: bool) -> bool:
     if item.operation is not None:
         called = f"{item.operation.process} {item.operation.function}("
-        return line.startswith(f"T{item.operation.id} (") or (line.startswith(called) and mentions_time(line, item.operation.invoked_at))
+        return line.startswith(called) and mentions_time(line, item.operation.invoked_at)
     event = item.event
     moment = f"event {event.index})" in line or seconds(event.time) in line
     return (moment or not exactly) and (event.host or "") in sub("[:,]", " ", line).split()

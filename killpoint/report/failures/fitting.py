@@ -120,20 +120,22 @@ def fit_evidence(lines: Sequence[str], room: int, decisive: int | None) -> list[
     return [note_omission(omitted, "more line"), *rows]
 
 
-def fit_stacks(lines: Sequence[str], room: int, is_frame: Sequence[bool]) -> list[str]:
+def fit_stacks(lines: Sequence[str], room: int, sources: Sequence[str | None]) -> list[str]:
     """Return at most `room` rows of lines that include stacks.  A stack is a heading, followed by its frames from the innermost.
 
+    `sources` has the file of each frame, and None for any other line.
     The first line is always kept.  Then come the first frame of each stack with its heading, a frame of each package,
     the second frames, and all other lines.
     """
     rows = [abridge_line(line) for line in lines]
     if sum(map(len, rows)) <= room:
         return list(chain.from_iterable(rows))
+    is_frame = [source is not None for source in sources]
     headings = [place for place in range(1, len(lines) - 1) if is_frame[place + 1] and not is_frame[place]]
     groups = [(place, place + 1) for place in headings]
     for heading in headings:
         stack = takewhile(is_frame.__getitem__, range(heading + 1, len(lines)))
-        files = {place: lines[place].strip().removeprefix("at ").partition(":")[0] for place in stack}
+        files = {place: sources[place] or "" for place in stack}
         program = [place for place, file in files.items() if is_program(file)]
         groups += [(heading + 1, program[each]) for each in select_frames([files[place] for place in program])]
     groups += [(place + 1, place + 2) for place in headings if any(is_frame[place + 2 : place + 3])]

@@ -2,20 +2,18 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection
 
 import msgspec
 
+from ...properties.evidence_rows import EvidenceRow
 from ...properties.history import Incident
 from ...properties.invariants.safety import describe_crash, describe_output
-from ...properties.models.plain.model import is_model_line
 from ...properties.verdict import Status, Verdict
-from ...sim.base.error_replies import ErrorReply
 from ...sim.record import Record
-from ..formatting import clean
+from ..formatting import call_text, clean
 from ..text import explain_process_names
-from ..verdicts import find_decisive_line, indent_lines, list_spellings, verdict_lines
+from ..verdicts import indent_lines, list_evidence_rows, verdict_lines
 from .fitting import abridge_line, fit_evidence, fit_lines, fit_stacks, wrap_lines
 from .races import Interleaving, Interruption, RaceLine, RaceReport, race_report_lines
 from .tracebacks import find_own_frame, read_crash_frames
@@ -26,12 +24,8 @@ _OTHER_FAILURES = 3
 """The lines for the other properties that failed."""
 _FEWEST_LINES = 5
 """A lost update needs two reads, two writes and the interruption."""
-_FRAME = "        at "
-"""The start of a frame in the indented evidence."""
 _SAME = 30
 """The characters by which a line is recognized after it was wrapped."""
-_ORDER_NOTE = re.compile(r" *\((?:an order of \d+ earlier|and \d+ more that could come next)")
-_REFUSED = "cannot be placed"
 
 
 def fit_violation(record: Record, room: int, shown: Collection[int] = ()) -> list[str]:
@@ -42,54 +36,45 @@ def fit_violation(record: Record, room: int, shown: Collection[int] = ()) -> lis
     failure = record.failure
     if failure is None:
         return []
-    reason, *evidence = verdict_lines(failure, record.history)
-    idle = indent_lines(clean(line, 2000) for line in failure.evidence.idle) if failure.evidence else []
-    evidence = _describe_exception(failure, record) or [line for line in evidence if line not in idle]
-    evidence = _drop_calls(evidence, record, shown)
-    explained = evidence + explain_process_names(record, [reason, *evidence])
-    if len(wrap_lines(explained)) <= room:
-        evidence = explained
+    reason = verdict_lines(failure)[0]
+    rows = [EvidenceRow(line) for line in _describe_exception(failure, record)] or list_evidence_rows(failure, record.history)
+    rows = _drop_calls([row for row in rows if row.kind != "idle"], record, shown)
+    explained = rows + [EvidenceRow(line) for line in explain_process_names(record, [reason, *(row.text for row in rows)])]
+    if len(wrap_lines(row.text for row in explained)) <= room:
+        rows = explained
     others = dict.fromkeys(verdict_lines(verdict)[0] for verdict in record.verdicts if verdict.status is Status.INVALID)
     others.pop(reason, None)
-    if _has_stacks(record):
-        rows = fit_stacks(evidence, room, [line.startswith(_FRAME) for line in evidence])
+    if any(row.kind == "frame" for row in rows):
+        lines = fit_stacks([row.text for row in rows], room, [row.file if row.kind == "frame" else None for row in rows])
     else:
-        model_rows = [row for line in evidence if is_model_line(line) for row in abridge_line(line)]
-        evidence = [line for line in evidence if not is_model_line(line)]
-        rows = fit_evidence(evidence, max(room - len(model_rows), 1), find_decisive_line(evidence, failure, record.history)) + model_rows
-    for line in reversed(_list_outcomes(failure)):
-        if not any(row.strip().startswith(line.strip()[:_SAME]) for row in rows):
-            rows[:0] = abridge_line(line)
-    return [*abridge_line(reason), *rows, *fit_lines(list(others), _OTHER_FAILURES, fewest=2)]
+        model = [line for row in rows if row.kind == "model" for line in abridge_line(row.text)]
+        rest = [row for row in rows if row.kind != "model"]
+        decisive = next((place for place, row in enumerate(rest) if row.refusal), None)
+        lines = fit_evidence([row.text for row in rest], max(room - len(model), 1), decisive) + model
+    for row in reversed(_list_outcomes(failure)):
+        if not any(line.strip().startswith(row.strip()[:_SAME]) for line in lines):
+            lines[:0] = abridge_line(row)
+    return [*abridge_line(reason), *lines, *fit_lines(list(others), _OTHER_FAILURES, fewest=2)]
 
 
-def _drop_calls(evidence: list[str], record: Record, shown: Collection[int]) -> list[str]:
-    """Remove the rows of a table of calls.  Of a row that cannot be linearized, keep the call and the reason."""
-    calls = tuple(f"{call}  " for one in record.history.operations if one.id in shown for call in list_spellings(one))
+def _drop_calls(rows: list[EvidenceRow], record: Record, shown: Collection[int]) -> list[EvidenceRow]:
+    """Remove the rows of the calls that are `shown`.  Of one that cannot be linearized, keep the call and the reason."""
     kept = []
-    for line in evidence:
-        call = next(filter(line.lstrip().startswith, calls), None)
-        if call is not None and _REFUSED in line:
-            kept.append(f"    {call.partition(' ')[2].rstrip()} {line[line.index(_REFUSED) :]}")
-        elif call is None and not (calls and _ORDER_NOTE.match(line)):
-            kept.append(line)
-    return kept
+    for row in rows:
+        if row.kind != "call" or row.operation is None or row.operation not in shown:
+            kept.append(row)
+        elif row.refusal:
+            call = record.history.operation(row.operation)
+            kept.append(msgspec.structs.replace(row, text=f"    {clean(f'{call_text(call.function, call.argument)} {row.refusal}', 2000)}"))
+    return [row for row in kept if row.kind != "omission" or not shown]
 
 
 def _list_outcomes(failure: Verdict) -> list[str]:
     """Return the lines that say how stalled calls ended.  They are never left out."""
     if failure.evidence is None or failure.evidence.category not in ("stall", "no-progress"):
         return []
-    lines = [line for place, line in enumerate(failure.evidence.lines) if not place or ErrorReply.is_described(line)]
-    return indent_lines(clean(line, 2000) for line in lines)
-
-
-def _has_stacks(record: Record) -> bool:
-    """Return True if a run fails because a call waits, and its evidence has the stacks of that wait."""
-    failure = record.failure
-    if failure is None or failure.evidence is None or failure.evidence.category == "crash":
-        return False
-    return any(line.startswith(_FRAME) for line in indent_lines(failure.evidence.lines))
+    rows = [row for place, row in enumerate(failure.evidence.list_rows()) if not place or row.kind == "reply"]
+    return indent_lines(clean(row.text, 2000) for row in rows)
 
 
 def _describe_exception(failure: Verdict, record: Record) -> list[str]:

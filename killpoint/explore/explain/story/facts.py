@@ -48,23 +48,24 @@ class Visit(NamedTuple):
 
 
 class Stay(NamedTuple):
-    """The time that a call has spent at one line for a `cause`.  It `began` after the event `index`, as the run's line number `order`."""
+    """The time that a call has spent at one line for a `cause`.  It `began` after `event`, as the run's line number `order`."""
 
     cause: Span
     call: Call
     line: int
-    index: int
+    event: int
     order: int
     began: float
     ended: float = inf
+    has_returned: bool = False
+    """Whether the line went on by itself, without an exception or a kill."""
 
 
 def _is_unanswered(stay: Stay) -> bool:
-    """Return False for a handler that had already answered, and for a client that has waited only for an answer that came."""
-    if stay.cause.answer is not None:
-        return stay.cause.answer.time > stay.began
-    sent = [step for step in stay.cause.walk() if step.kind == "request" and stay.began <= step.time < stay.ended]
-    return stay.cause.kind != "call" or not sent or sent[-1].answer is None or sent[-1].answer.time > stay.ended
+    """Return False for a handler that had already answered, and for a client whose wait has ended as usual."""
+    if stay.cause.kind == "call":
+        return not stay.has_returned
+    return stay.cause.answer is None or stay.cause.answer.time > stay.began
 
 
 class FactInquiry(SpanInquiry):
@@ -123,10 +124,10 @@ class FactInquiry(SpanInquiry):
             world, order = self.tracer.world, self._steps_by_phase.total()
             self._lines[call] = Stay(self.causes.find_current(), call, frame.f_lineno, world.event_log.index, order, world.now)
 
-    def _end_stay(self, call: Call) -> None:
+    def _end_stay(self, call: Call, *, has_returned: bool = True) -> None:
         stay = self._lines.pop(call, None)
         if stay is not None and stay.began < self.tracer.world.now:
-            self._stays.append(stay._replace(ended=self.tracer.world.now))
+            self._stays.append(stay._replace(ended=self.tracer.world.now, has_returned=has_returned))
 
     def find_wait(self, invoked: int, ended: float) -> Stay | None:
         """Return the last line at which a task has worked for a client's call for half of that call's time, or None."""
@@ -141,6 +142,7 @@ class FactInquiry(SpanInquiry):
     def fail(self, frame: FrameType, call: Call, error: BaseException, link: TracebackType | None) -> None:
         """Record the visit that an exception has reached."""
         super().fail(frame, call, error, link)
+        self._end_stay(call, has_returned=False)
         if call.number in self.subjects:
             self.raised[call.function, frame.f_lineno, call.host] = Visit(call, self.tracer.world.now, self._steps[call.number])
 
@@ -160,7 +162,7 @@ class FactInquiry(SpanInquiry):
             self.tracer.is_over = self.is_cut = True
         if event.kind in DEATHS:
             for call in [call for call in self._lines if call.host == event.host]:
-                self._end_stay(call)
+                self._end_stay(call, has_returned=False)
         super().event(event)
 
     def look_at_end(self) -> None:

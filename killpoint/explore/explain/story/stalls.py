@@ -63,7 +63,7 @@ def add_stalled_call(
         return replace(story, rows=(*story.rows, *rows), places=_drop_waits(story.places) if rows else story.places)
     source = wait.call.function.locate(wait.line)
     text = clean(f"waits at `{linecache.getline(source.file, source.line).strip()}`")
-    index = rows[0].index if rows else wait.index + 1  # after the request that the line sends
+    index = rows[0].index if rows else wait.event + 1  # after the request that the line sends
     row = StoryRow(wait.began, index, wait.call.host, "wait", text, sources=(source,), stack=() if rows else (source,))
     return replace(story, rows=(*story.rows, *rows, row), places=_drop_unrelated_waits(story, record, source))
 

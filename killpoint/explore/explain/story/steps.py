@@ -355,6 +355,8 @@ class StepFinder:
         """Yield the requests and messages, and the answers that another call has taken."""
         formatter, items = traced.formatter, self._context.items
         requests = [span for span in self._causes if span.kind == "request" and span.sends and span.host not in servers]
+        kept = {event.index for event in self._context.trace}  # without a library's wake-ups
+        requests = [span for span in requests if span.sends[0] in kept]
         lost = {self._context.trace[flight.start].index for flight in self._context.flights if flight.why}
         wrong = self._messages.get(self._answer.index) if self._answer else None
         misanswered = wrong.request if wrong else None
