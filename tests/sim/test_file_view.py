@@ -130,6 +130,8 @@ def test_the_thief_waits_for_a_file_and_the_trace_has_its_path_but_not_its_conte
     [read] = [event for event in finished.trace if event.kind == "file-read"]
     assert (read.host, dict(read.detail)) == ("thief", {"owner": "a", "path": "vault/b.pem", "size": 8})
     assert "vault/b.pem" in finished.timeline()._repr_html_()
+    [row] = [row for row in finished.explain().story.rows if row.index == read.index and row.kind == "event"]
+    assert (row.text, row.is_context) == ("reads 8 bytes from vault/b.pem on a", False)
 
 
 def test_an_invariant_reads_files_until_the_end_of_the_run(declare):

@@ -7,7 +7,7 @@
 | `facts.py`, `places.py`, `excerpt.py` | trace the code, and state where it raised or waited |
 | `steps.py` | give each step of a host its cause, and its reason for being shown |
 | `effects.py`, `roles.py`, `statements.py`, `swallowed.py`, `functions.py` | the parts of those steps |
-| `details.py` | the further steps of the long form that need no traced code |
+| `details.py` | the steps that need no traced code |
 | `timeline.py` | join equal steps, and rank them |
 | `stalls.py` | end a stall with one failing call |
 | `locks.py` | name the locks that are never released |

@@ -1,20 +1,36 @@
-"""Find the further steps of the long form that the trace alone shows: connections, observations, scheduling points and messages."""
+"""Find the steps that the trace alone shows: incidents, connections, observations, scheduling points and messages."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from math import inf
 
+from ....properties.verdict import SERVICE_INCIDENT
 from ....report.failures.story import StoryRow
 from ....report.failures.story_connections import ConnectionRow, describe_message
-from ....report.formatting import CONNECTION_FAULTS, connection_fault_text, event_text, reword_loss
+from ....report.formatting import CONNECTION_FAULTS, connection_fault_text, event_text, format_count, reword_loss
 from ....report.segments import is_bare, segment_of
 from ....sim.record import is_stall
 from ....sim.recording.trace import ServerSegment, TraceEvent
 from ..items import count_words
 from .context import Context
 
-__all__ = ["concerns_failure", "describe_event", "list_messages"]
+__all__ = ["concerns_failure", "describe_event", "describe_incident", "list_messages"]
+
+_ROUTINE = frozenset(
+    {"send", "deliver", "drop", "disk", "step", "suspend", "killpoint", "log", "observe", "escape", "invoke", "complete", "start", "exit"}
+    | {"strike", "calm", "kill", "power-loss", "remove", SERVICE_INCIDENT}
+)
+"""The kinds of event that have other rows, or need none.  Any other kind gets a row, so a new kind of fault needs no code here."""
+
+
+def describe_incident(event: TraceEvent, strikes: Mapping[int | None, float]) -> str:
+    """Describe an unusual event, such as a thief's read.  Return "" if it is routine, or the immediate effect of one of the `strikes`."""
+    if event.kind in _ROUTINE or strikes.get(event.cause) == event.time:
+        return ""
+    if event.kind == "file-read":
+        return f"reads {format_count(int(str(event.detail['size'])), 'byte')} from {event.detail['path']} on {event.detail['owner']}"
+    return "gets SIGTERM" if event.kind == "sigterm" else f"{event.kind} {event_text(event)}".rstrip()
 
 
 def describe_event(event: TraceEvent) -> StoryRow | None:

@@ -30,7 +30,7 @@ from ..questions.errors import list_new_errors
 from ..spans.span import Span
 from ..wrong_answer import find_wrong_answer, locate_wrong_answer
 from .context import Context
-from .details import concerns_failure, describe_event, list_messages
+from .details import concerns_failure, describe_event, describe_incident, list_messages
 from .effects import READS, describe_effect, find_last_touch, find_unsynced, list_effects
 from .functions import SourceChooser
 from .places import TracedRun
@@ -69,7 +69,7 @@ class Reason(IntEnum):
     """A write with only a key of the evidence.  A log of reads has many, which must not displace the others."""
     ERROR = auto()
     RESTART = auto()
-    """A restart, or a write that was not synced when the power failed."""
+    """A restart, another incident, or a write that was not synced when the power failed."""
     READ = auto()
     """Another statement or request with such an item, an attempt of a call, or the request that got the wrong answer."""
     ROLE = auto()
@@ -224,6 +224,8 @@ class StepFinder:
             elif (detail := describe_event(event)) is not None:
                 is_related = event.index in self._context.named or detail.kind in ("connection", "event") or event.detail.get("delay")
                 yield self._make_step(Reason.RELATED if is_related else Reason.OTHER, detail, span)
+            elif text := describe_incident(event, struck):
+                yield Step(Reason.RESTART, replace(row, text=text))
 
     @cached_property
     def _effects(self) -> list[tuple[Effect, Reason | None]]:
