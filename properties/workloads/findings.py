@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from .._support.time_format import format_intervals, format_time_pairs, has_timestamps
+from ..evidence_rows import type_line
 from ..history import INFO, Operation, Value
 from ..linearizability.explanation import align_columns
 from ..verdict import Evidence, Status, Verdict, flatten_items
@@ -70,7 +71,7 @@ def _format_table(operations: Sequence[Operation]) -> list[str]:
     for one, span in zip(ordered, format_intervals(ordered), strict=True):
         called, _arrow, end = one.describe().partition(" -> ")
         rows.append((called, span, f"-> {end}"))
-    return align_columns(rows)
+    return [type_line(line, "call", one.id) for line, one in zip(align_columns(rows), ordered, strict=True)]
 
 
 def describe_completion(operation: Operation) -> str:

@@ -62,9 +62,10 @@ class Stay(NamedTuple):
 
 
 def _is_unanswered(stay: Stay) -> bool:
-    """Return False for a handler that had already answered, and for a client whose wait has ended as usual."""
+    """Return False for a handler that had already answered, and for a client whose wait has ended as usual or with an answer."""
     if stay.cause.kind == "call":
-        return not stay.has_returned
+        sent = [step for step in stay.cause.walk() if step.kind == "request" and stay.began <= step.time < stay.ended]
+        return not stay.has_returned and not (sent and sent[-1].answer is not None and sent[-1].answer.time <= stay.ended)
     return stay.cause.answer is None or stay.cause.answer.time > stay.began
 
 

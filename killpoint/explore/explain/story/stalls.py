@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from ....properties.history import Operation
 from ....report.failures.story import CodePlace, SourceLine, Story, StoryRow
 from ....report.formatting import call_text, clean
+from ....sim.base.frames import is_installed
 from ....sim.base.run_options import Horizon, RunOptions
 from ....sim.record import Record, is_stall
 from ....sim.recording.trace import TraceEvent
@@ -80,7 +81,9 @@ def _drop_unrelated_waits(story: Story, record: Record, wait: SourceLine) -> tup
 
 
 def _drop_waits(places: tuple[CodePlace, ...]) -> tuple[CodePlace, ...]:
-    return tuple(place for place in places if place.kind not in ("stall", "other stall", "caller"))
+    """Return the places without the waits, and without those that only share a package's attribute with a wait."""
+    kept = (place for place in places if place.kind not in ("stall", "other stall", "caller"))
+    return tuple(place for place in kept if place.kind not in ("skipped use", "write") or not is_installed(place.source.file))
 
 
 class _ProbeInquiry(FactInquiry):
