@@ -26,6 +26,8 @@ from killpoint.report.failures.sections import fit_violation
 from killpoint.report.failures.story import Story
 from killpoint.report.failures.timeline import fit_timeline
 from killpoint.sim import codec
+from killpoint.sim.base.error_replies import ErrorReply
+from killpoint.sim.base.frame_lines import replace_lines
 from killpoint.sim.schedule import Call, Inject, Schedule
 from killpoint.sim.session import run
 
@@ -152,7 +154,8 @@ def test_a_cleanup_that_was_cut_short_comes_first():
 @pytest.mark.parametrize("room", [1, 2, 3])
 def test_the_outcome_of_the_stalled_calls_is_never_cut(room):
     record = run(Schedule("test", 1, (KILL, Call(0.4, "c1", "work", {}))), Slots)
-    evidence = replace(record.failure.evidence, lines=(*record.failure.evidence.lines, *["filler"] * 9, "work got status 500: full", "end"))
+    reply = ErrorReply(500, b"full").describe("work")
+    evidence = replace_lines(record.failure.evidence, (*record.failure.evidence.lines, *["filler"] * 9, reply, "end"))
     text = "\n".join(fit_violation(replace(record, verdicts=(replace(record.failure, evidence=evidence),)), room))
     assert "keeps ending with: status 500" in text
     assert "got status 500: full" in text
