@@ -34,7 +34,8 @@ import msgspec
 
 from ._secrets.masking import mask
 from .rendering import render as render  # noqa: PLC0414  # checkers import it with the history types
-from .values.snapshots import FrozenDict, FrozenList
+from .values.kinds import SCALARS
+from .values.snapshots import FrozenDict, FrozenList, take_template
 
 __all__ = [
     "FAIL",
@@ -273,7 +274,7 @@ class History(Sequence[Event]):
     - a process has at most one open operation
 
     Args:
-        events: The events in order.  An outcome may be given as a string, and a process as an integer.
+        events: The events in order.  An outcome may be given as a string, and a process as an integer.  Mutable values are copied.
 
     Raises:
         HistoryError: an event breaks one of these rules.  The message names the first such event.
@@ -404,7 +405,7 @@ class HistoryValidator:
 
 
 def normalize_event(event: Event) -> Event:
-    """Return the event with a string outcome converted to `Outcome`, and an integer process converted to a string.
+    """Return the event with a string outcome as an `Outcome`, an integer process as a string, and mutable values as snapshots.
 
     Structs do not validate their fields.  An unrecognized outcome would count as unknown, which could make any history pass.
 
@@ -412,9 +413,18 @@ def normalize_event(event: Event) -> Event:
         HistoryError: the outcome is not recognized, or the process is neither a string nor an integer.
     """
     if type(event) is Complete:
+        if type(event.result) not in SCALARS and not _is_hashable(event.result):
+            event = msgspec.structs.replace(event, result=take_template(event.result))
         if type(event.outcome) is Outcome and type(event.process) is str:
             return event
-    elif type(event) is not Invoke or type(event.process) is str:
+    elif type(event) is Invoke:
+        if type(event.argument) not in SCALARS and not _is_hashable(event.argument):
+            event = msgspec.structs.replace(event, argument=take_template(event.argument))
+        if type(event.process) is str:
+            return event
+    else:
+        if type(event) is Observe and not _is_hashable(tuple(event.values.values())):
+            event = msgspec.structs.replace(event, values={name: take_template(value) for name, value in event.values.items()})
         return event
     process: object = event.process
     if type(process) is int:
@@ -428,6 +438,14 @@ def normalize_event(event: Event) -> Event:
             known = ", ".join(map(str, Outcome))
             raise HistoryError(f"event {event.index} has the outcome {render(event.outcome)}: an outcome is one of {known}") from None
     return event
+
+
+def _is_hashable(value: object) -> bool:
+    try:
+        hash(value)
+    except TypeError:
+        return False
+    return True
 
 
 def _pair_into_operations(events: tuple[Event, ...]) -> Iterator[Operation]:

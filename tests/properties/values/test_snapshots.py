@@ -16,6 +16,8 @@ import msgspec
 import pytest
 
 from killpoint import Recorder, check
+from killpoint.properties._support.differences import describe_difference
+from killpoint.properties.history import Complete, History, Invoke, Observe
 from killpoint.properties.readers import read_history
 from killpoint.properties.rendering import render
 from killpoint.properties.values import CopyError, Decoder, RestoreError, StoreError, from_json, restore, take_snapshot, to_json
@@ -280,6 +282,26 @@ def test_every_checker_compares_as_python_does(one, other, tmp_path):
     for history in (log.history(), tmp_path / "history.jsonl"):
         for model in ("register", Cell):
             assert check(history, model).status == ("valid" if one == other else "invalid")
+
+
+def test_a_history_that_is_built_by_hand_copies_its_values():
+    cart = {"items": [1]}
+    history = History([Invoke(0, 0.0, "c1", 0, "write", cart), Complete(1, 0.1, "c1", 0, "ok", [cart]), Observe(2, 0.2, "n1", 1, cart)])
+    cart["items"].clear()
+    assert len({history[0].argument, history[1].result[0], take_snapshot({"items": [1]})}) == 1
+    assert history[2].values == {"items": [1]}
+
+
+@pytest.mark.parametrize(
+    ("value", "other", "phrase"),
+    [
+        ({"log": list(range(30)), "term": 1}, {"log": list(range(29)), "term": 1}, "also has 29 under 'log'"),
+        (dict.fromkeys(range(20), 1), {**dict.fromkeys(range(20), 1), 7: 2}, "has {7: 1} instead of {7: 2}"),
+        (set(range(29)), set(range(30)), "lacks 29"),
+    ],
+)
+def test_a_report_names_the_difference_of_two_long_snapshots(value, other, phrase):
+    assert describe_difference(take_snapshot(value), take_snapshot(other)) == phrase
 
 
 class Doubled(msgspec.Struct):
