@@ -97,7 +97,7 @@ def arrows(events: Sequence[TraceEvent]) -> list[Arrow]:
             routine = heard.get(event.host, -1) < last and _repeats(before, body)
             previous[link] = place, body
             name = message_name(body)
-            nameless = name in NAMELESS
+            nameless = name in NAMELESS or isinstance(body, dict)  # its text has its name already
         else:
             start, payload = messages[place]
             routine = series[*link, payload.name].add(start, event.time, payload, heard.get(event.host, -1))

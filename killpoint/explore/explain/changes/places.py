@@ -75,6 +75,8 @@ class Layouts:
         """Return all such attributes."""
         layout = self.find(type(owner))
         found = {name: self.read(owner, name) for name in layout.slots}
+        if found.pop("__pydantic_fields_set__", None) is not None:  # pydantic's bookkeeping would fill a row before the fields
+            found = {name: value for name, value in found.items() if value is not None}
         if layout.dictionary is not None:
             found.update(layout.dictionary.__get__(owner))
         return found
