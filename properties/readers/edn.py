@@ -13,7 +13,7 @@ patterns (`#"a+"`)         str, as it is written
 keywords, symbols          str, without the colon
 vectors, lists             tuple
 sets                       tuple: sorted integers, then the rest sorted by `repr`
-maps                       tuple of (key, value) sorted by `repr`, or a dict at the top level
+maps                       dict with keys in the order of a set, read-only below the top level
 other tagged values        the value without its tag, or bytes for `#killpoint/bytes "00ff"`
 metadata (`^{...}`)        discarded
 =========================  =====================================
@@ -34,6 +34,7 @@ from itertools import islice
 from typing import Protocol, TypeAlias
 
 from ..history import Value
+from ..values.snapshots import FrozenDict
 from .edn_tags import apply_tag
 from .errors import ReadError
 
@@ -292,12 +293,12 @@ def _find_token_line(block: Block, at: int) -> int:
 
 
 def as_value(form: Form) -> Value:
-    """Convert a form to a nested value, in which a map is a sorted tuple of pairs."""
-    return _sort_items(form.items()) if isinstance(form, dict) else form
+    """Convert a form to a nested value, in which a map is read-only and has sorted keys."""
+    return FrozenDict({key: form[key] for key in _sort_items(form)}) if isinstance(form, dict) else form
 
 
 def _sort_items(items: Iterable[Value]) -> tuple[Value, ...]:
-    """Sort the items of a set or map, so that equal collections become equal tuples.  Integers come first, in numeric order."""
+    """Sort the items of a set or the keys of a map, so that equal sets become equal tuples.  Integers come first, in numeric order."""
     numbers, others = [], []
     for item in items:
         if type(item) is int:

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import io
 import re
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from itertools import accumulate, pairwise
 from typing import BinaryIO
 
@@ -180,7 +180,7 @@ def _take_form(form: Form | None, reader: EdnReader, events: EventTranslator, re
         form = dict(zip(FIELDS, form, strict=False))
     if not isinstance(form, dict):
         raise reader.error("an operation is a map with :process, :type, :f and :value, but this is not a map")
-    if "process" not in form and "type" not in form and _has_field(form.items(), "valid?"):
+    if "process" not in form and "type" not in form and _has_field(form, "valid?"):
         raise reader.error("these are the results of a check, not a history: use the history.edn in the same folder")
     try:
         add_operation_map(events.translate_record(form), recording)
@@ -188,10 +188,9 @@ def _take_form(form: Form | None, reader: EdnReader, events: EventTranslator, re
         raise reader.error(str(wrong)) from None
 
 
-def _has_field(pairs: Iterable[object], name: str) -> bool:
+def _has_field(form: dict[Value, Value], name: str) -> bool:
     """Return True if the map, or a map nested in it, has a field with this name."""
-    inner = [pair for pair in pairs if isinstance(pair, tuple) and len(pair) == 2]
-    return any(pair[0] == name or (isinstance(pair[1], tuple) and _has_field(pair[1], name)) for pair in inner)
+    return name in form or any(_has_field(inner, name) for inner in form.values() if isinstance(inner, dict))
 
 
 def add_operation_map(form: Mapping[Value, Value], recording: Recording) -> None:

@@ -13,6 +13,7 @@ from collections.abc import Iterator
 from typing import BinaryIO
 
 from ..history import Value
+from ..values.snapshots import FrozenDict
 from .errors import ReadError
 from .jsonl import DEEPEST, TAGGED
 
@@ -135,7 +136,7 @@ def _reject_json_constant(name: str) -> float:
 
 
 def value_of(value: object, depth: int = 0) -> Value:
-    """Convert decoded JSON to a history value.  Arrays become tuples, and objects become sorted tuples of pairs.
+    """Convert decoded JSON to a history value.  Arrays become tuples, and objects become read-only dicts with sorted keys.
 
     Raises:
         ValueError: A tagged value is invalid, or the nesting is too deep.
@@ -144,10 +145,10 @@ def value_of(value: object, depth: int = 0) -> Value:
         raise ValueError(f"more than {DEEPEST} brackets are nested")
     if isinstance(value, list):
         return tuple([value_of(item, depth + 1) for item in value])
-    if isinstance(value, dict):
+    if type(value) is dict:
         if len(value) == 1:
             ((name, text),) = value.items()
             if isinstance(text, str) and name in TAGGED:
                 return TAGGED[name](text)
-        return tuple(sorted(((name, value_of(item, depth + 1)) for name, item in value.items()), key=repr))
+        return FrozenDict({name: value_of(value[name], depth + 1) for name in sorted(value, key=repr)})
     return value

@@ -28,7 +28,7 @@ from ..values import Decoder, Encoder, RestoreError, StoreError, is_value
 from ..values.atoms import ATOMS, PARSERS
 from ..values.encoding import FACTORIES, MUTABLE_TAGS, describe_record
 from ..values.kinds import DEEPEST, get_class, is_frozen_record, list_fields
-from ..values.parts import flatten, list_parts
+from ..values.parts import holds_snapshot, identify, list_parts
 from ..values.records import compares_by_identity
 from ..values.snapshots import take_template
 from .columns import FAIL, INFO, INVOKE, OK, OTHER, ColumnHistory, Columns
@@ -296,7 +296,7 @@ def _event_to_fields(event: Event, values: _HistoryEncoder) -> dict[str, object]
         if name in ("argument", "result"):
             fields[name] = values.encode_checked(value)
         elif name in ("values", "detail"):
-            encode = values.encode_checked if name == "values" else to_json_value
+            encode = values.encode_checked if name == "values" or holds_snapshot(tuple(value.values())) else to_json_value
             fields[name] = {key: encode(item) for key, item in value.items()}
         else:
             fields[name] = to_json_value(value)
@@ -304,7 +304,7 @@ def _event_to_fields(event: Event, values: _HistoryEncoder) -> dict[str, object]
 
 
 def to_json_value(value: Value) -> object:
-    """Convert a history value to the JSON of version 1, which has no classes.
+    """Convert a history value to JSON without classes.  A dict whose keys JSON lacks becomes a list of pairs.
 
     Raises:
         HistoryError: The value has an unsupported type.
@@ -321,6 +321,10 @@ def to_json_value(value: Value) -> object:
         return {"$bytes": value.hex()}
     if isinstance(value, tuple | list):
         return [to_json_value(item) for item in value]
+    if isinstance(value, dict):
+        if all(type(key) is str and key not in TAGGED for key in value):
+            return {key: to_json_value(item) for key, item in value.items()}
+        return [to_json_value((key, value[key])) for key in sorted(value, key=identify)]
     if isinstance(value, Fraction):
         return {"$ratio": str(value)}
     return to_json_value(simplify_value(value, HistoryError))
@@ -335,7 +339,7 @@ def simplify_value(value: Value, error: type[Exception]) -> Value:
     value = take_template(value)
     if isinstance(value, bytes):
         return bytes(value)
-    parts = list_parts(flatten(value))
+    parts = list_parts(value)
     if parts is None:
         raise error(_describe_unsupported(value))
     return tuple(parts)

@@ -73,10 +73,10 @@ def _fill_missing_arguments(columns: Columns, function: str, slots: Sequence[int
         else:
             given.append(slot)
     late = [slot for slot in missing if results[slot] is not None]
-    tuples = [slot for slot in late if isinstance(results[slot], tuple)]
+    compound = [slot for slot in late if isinstance(results[slot], tuple | dict)]
     if function.lower() == "cas":
-        late = tuples
-    if function.lower() == "add" and tuples:
+        late = compound
+    if function.lower() == "add" and compound:
         return  # the `monotonic` workload returns the inserted row
     if not late:
         return

@@ -55,6 +55,8 @@ def _matches_completed_value(given: Value, value: Value) -> bool:
     """Return True if the invoked value `given` matches the completed `value`.  A nil on either side matches anything."""
     if given is None or value is None or given == value:
         return True
+    if isinstance(given, dict) and isinstance(value, dict):
+        return given.keys() == value.keys() and all(_matches_completed_value(item, value[key]) for key, item in given.items())
     if not isinstance(given, tuple) or not isinstance(value, tuple) or len(given) != len(value):
         return False
     return all(map(_matches_completed_value, given, value))

@@ -80,7 +80,5 @@ def merge_error(error: Value, exception: Value) -> Value:
 
 
 def _get_map_field(value: Value, name: str) -> Value:
-    """Look up `name` in a map that is represented as a tuple of pairs."""
-    if not isinstance(value, tuple):
-        return None
-    return next((pair[1] for pair in value if isinstance(pair, tuple) and len(pair) == 2 and pair[0] == name), None)
+    """Look up `name` if the value is a map."""
+    return value.get(name) if isinstance(value, dict) else None

@@ -13,7 +13,7 @@ from .kinds import SCALARS, Snapshot, list_fields
 from .records import replace_fields
 from .snapshots import FrozenContainer, FrozenDict, FrozenList, FrozenRecord, FrozenSet, keep, make_container, make_record, take_snapshot
 
-__all__ = ["flatten", "identify", "list_parts", "replace_parts"]
+__all__ = ["flatten", "holds_snapshot", "identify", "list_parts", "replace_parts"]
 
 
 def list_parts(value: Any) -> Sequence[object] | None:
@@ -92,16 +92,17 @@ def identify(value: object) -> str:
     if is_plain:
         return text
     with suppress(StoreError):  # a placeholder has only its `repr`
-        start = "" if _holds_snapshot(value) else text.partition("frozenset({")[0]
+        start = "" if holds_snapshot(value) else text.partition("frozenset({")[0]
         return start + to_canonical_text(value)
     return text
 
 
-def _holds_snapshot(value: object) -> bool:
+def holds_snapshot(value: object) -> bool:
+    """Return True if the value or one of its parts is the snapshot of a mutable object."""
     if isinstance(value, Snapshot):
         return True
     parts = value if type(value) is frozenset else list_parts(value)
-    return any(map(_holds_snapshot, parts or ()))
+    return any(map(holds_snapshot, parts or ()))
 
 
 def _is_plain_tuple(value: Any) -> bool:

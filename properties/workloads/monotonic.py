@@ -119,6 +119,10 @@ class Monotonic(Workload):
         values: list[int] = []
         groups: list[Value] = []
         for place, row in enumerate(rows):
+            if self.by is None and isinstance(row, dict) and type(stamp := row.get("sts")) is type(value := row.get("val")) is int:
+                stamps.append(stamp)
+                values.append(value)
+                continue
             if self.by is None and isinstance(row, tuple) and len(row) == 2:
                 # Fast path for the common row, a map of two integers.
                 first, second = row

@@ -1,12 +1,9 @@
 """Parse the maps, collections and numbers in the arguments and results of operations.
 
-History values are immutable, so a recorded map arrives as a tuple of pairs (see `readers/edn.py`).  A vector of pairs means the same here.
-A Python program may also pass a mapping.  Any other shape means a bad history or the wrong checker, and the error names the operation.
+A map is a dict or a sequence of pairs.  Any other shape means a bad history or the wrong checker, and the error names the operation.
 """
 
 from __future__ import annotations
-
-from collections.abc import Mapping
 
 from ..history import Operation, Value, render
 from ..specification import SpecificationError
@@ -28,16 +25,21 @@ def as_mapping(value: Value) -> dict[Value, Value] | None:
             if not isinstance(pair, tuple) or len(pair) != 2:
                 return None
         return dict(value)
-    return dict(value) if isinstance(value, Mapping) else None
+    return dict(value) if isinstance(value, dict) else None
 
 
 def field(value: Value, *names: str) -> Value:
     """Return the entry for the first of `names` in the map `value`.  Return None if there is none or `value` is not a map."""
-    if not isinstance(value, tuple | Mapping):
+    if isinstance(value, dict):
+        for name in names:
+            if name in value:
+                return value[name]
+        return None
+    if not isinstance(value, tuple):
         return None
     found: dict[Value, Value] = {}
     # Scan the pairs, because building a full dict for each of a million maps is slow.
-    for pair in value if isinstance(value, tuple) else value.items():
+    for pair in value:
         if not isinstance(pair, tuple) or len(pair) != 2:
             return None
         if pair[0] in names:

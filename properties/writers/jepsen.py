@@ -23,7 +23,7 @@ import msgspec
 
 from ..history import Complete, History, HistoryError, Incident, Invoke, Outcome, Value, equal_with_types
 from ..readers.edn import BYTES
-from ..readers.jsonl import TAGGED, simplify_value, to_json_value
+from ..readers.jsonl import simplify_value, to_json_value
 from ..readers.records import ARGUMENT, DETAIL, HOST, NEMESIS, PROCESS, RESULT, TIME_UNIT
 from ..readers.repair_arguments import is_missing
 from ..readers.timestamps import unit_of
@@ -67,17 +67,11 @@ def export_json(history: History) -> Export:
     parts, before = [], b"["
     for row in _history_to_rows(history):
         try:
-            parts.append(before + escape_controls(encode({name: _to_plain_json(value) for name, value in row.items()})))
+            parts.append(before + escape_controls(encode({name: to_json_value(value) for name, value in row.items()})))
         except (HistoryError, UnicodeEncodeError) as error:
             raise ExportError(f"event {row['index']}: {error}") from None
         before = b",\n"
     return _build_export(history, [*parts, b"]\n" if parts else b"[]\n"])
-
-
-def _to_plain_json(value: Value) -> object:
-    if isinstance(value, Mapping) and all(isinstance(key, str) and key not in TAGGED for key in value):
-        return {key: to_json_value(one) for key, one in value.items()}
-    return to_json_value(value)
 
 
 def _note_lost_types(history: History) -> list[str]:

@@ -115,13 +115,13 @@ def test_nemesis_records_become_incidents() -> None:
     crashed = b'{:type :info, :process :nemesis, :f :kill, :value nil, :error "no", :time 7, :index 3}\n'
     history = history_of(GOOD + nemesis + ENDED[len(GOOD) :].replace(b":index 1", b":index 2") + crashed)
     assert [event for event in history if isinstance(event, Incident)] == [
-        Incident(1, 5e-9, "start-partition", None, {"value": ("isolated", (("n1", ("n2",)),))}),
+        Incident(1, 5e-9, "start-partition", None, {"value": ("isolated", {"n1": ("n2",)})}),
         Incident(3, 7e-9, "kill", None, {"error": "no"}),
     ]
     assert len(history.operations) == 1
     log = b"0\t:invoke\t:read\tnil\n:nemesis\t:info\t:start-partition\t%s\n:nemesis\t:info\t:stop\tfully connected!\n" % isolated
     assert [event for event in history_of(log) if isinstance(event, Incident)] == [
-        Incident(1, 0.0, "start-partition", None, {"value": ("isolated", (("n1", ("n2",)),))}),
+        Incident(1, 0.0, "start-partition", None, {"value": ("isolated", {"n1": ("n2",)})}),
         Incident(2, 0.0, "stop", None, {"value": "fully connected!"}),
     ]
 

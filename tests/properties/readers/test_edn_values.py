@@ -33,7 +33,7 @@ def elements(text: str | bytes) -> list[Form]:
         (r"\a \newline \u0041 \(", ("a", "\n", "A", "(")),
         ("[1 [2 (3)] []]", (1, (2, (3,)), ())),
         ("#{3 1 2}", (1, 2, 3)),
-        ("[{:b 1, :a [2]}]", ((("a", (2,)), ("b", 1)),)),
+        ("[{:b 1, :a [2]}]", ({"a": (2,), "b": 1},)),
         ('#inst "2020" #foo/bar [1]', ("2020-01-01T00:00:00.000-00:00", (1,))),
         ("1 #_ 2 3 #_[4 5] #_ #_ 6 7 8", (1, 3, 8)),
         ("1 ; a comment [\n 2", (1, 2)),
@@ -45,9 +45,9 @@ def elements(text: str | bytes) -> list[Form]:
         ("^{:a 1} [2] ^:m 3 [^int x]", ((2,), 3, ("x",))),
         ('#killpoint/bytes "00ff" [#killpoint/bytes ""]', (b"\x00\xff", (b"",))),
         ('#uuid "f81d4fae-7dec-11d0-a765-00a0c91e6bf6"', "f81d4fae-7dec-11d0-a765-00a0c91e6bf6"),
-        ("#:a{:b 1} 2", ((("a/b", 1),), 2)),
+        ("#:a{:b 1} 2", ({"a/b": 1}, 2)),
         ('#object[clojure.lang.Atom 0x6d1ef78d "x"]', ("clojure.lang.Atom", 0x6D1EF78D, "x")),
-        ('#error {:cause "a" :via [{:type E}]}', (("cause", "a"), ("via", ((("type", "E"),),)))),
+        ('#error {:cause "a" :via [{:type E}]}', {"cause": "a", "via": ({"type": "E"},)}),
     ],
 )
 def test_values(text: str, value: object) -> None:

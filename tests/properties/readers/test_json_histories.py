@@ -67,7 +67,7 @@ def test_values_that_json_has_and_edn_spells_otherwise() -> None:
         assert (operation.process, operation.outcome) == ("c", Outcome.INFO)
         assert isinstance(operation.argument, tuple)
         assert operation.argument[:5] == (1.5, True, None, "é\n", 2**70)
-        assert operation.argument[5:7] == ((("a", ()), ("b", (1,))), b"\x00\xff")
+        assert operation.argument[5:7] == ({"a": {}, "b": (1,)}, b"\x00\xff")
 
 
 INVOKE = '{"process":0,"type":"invoke","f":"read","value":null}'

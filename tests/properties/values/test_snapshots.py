@@ -21,6 +21,7 @@ from killpoint.properties.history import Complete, History, Invoke, Observe
 from killpoint.properties.readers import read_history
 from killpoint.properties.rendering import render
 from killpoint.properties.values import CopyError, Decoder, RestoreError, StoreError, from_json, restore, take_snapshot, to_json
+from killpoint.properties.writers import write_as
 
 attrs = pytest.importorskip("attrs")
 pydantic = pytest.importorskip("pydantic")
@@ -282,6 +283,30 @@ def test_every_checker_compares_as_python_does(one, other, tmp_path):
     for history in (log.history(), tmp_path / "history.jsonl"):
         for model in ("register", Cell):
             assert check(history, model).status == ("valid" if one == other else "invalid")
+
+
+class Carts:
+    def __init__(self):
+        self.carts = {}
+
+    def save(self, cart):
+        self.carts[cart.pop("owner")] = cart
+
+    def load(self, owner):
+        return Cart(self.carts[owner]["items"], {"lamp": "lamp" in self.carts[owner]["items"]})
+
+
+@pytest.mark.parametrize("form", ["jsonl", "edn", "elle"])
+@pytest.mark.parametrize(("has_lamp", "status"), [(True, "valid"), (False, "invalid")])
+def test_a_map_in_a_file_is_a_dict_for_a_model(form, has_lamp, status, tmp_path):
+    log = Recorder()
+    with log.call("c1", "save", {"owner": "ann", "items": {"lamp": 2}}):
+        pass
+    with log.call("c1", "load", "ann") as attempt:
+        attempt.result = {"right": {"lamp": has_lamp}, "left": {"lamp": 2}}
+    write_as(log.history(), tmp_path / form, form)
+    assert read_history(tmp_path / form).operations[0].argument["items"] == {"lamp": 2}
+    assert check(tmp_path / form, Carts).status == status
 
 
 def test_a_history_that_is_built_by_hand_copies_its_values():
