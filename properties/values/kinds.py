@@ -6,9 +6,10 @@ A **record** is a named tuple, a dataclass, or an attrs, msgspec or pydantic obj
 from __future__ import annotations
 
 import dataclasses
+from collections.abc import Callable
 from enum import Enum
 from functools import lru_cache
-from typing import Any
+from typing import Any, TypeVar
 
 import msgspec
 
@@ -34,8 +35,14 @@ SCALARS = frozenset({str, int, float, bool, bytes, type(None)})
 SUPPORTED = "numbers, strings, bytes, dates, UUIDs, enums, lists, tuples, sets, dicts, dataclasses, or attrs, msgspec or pydantic objects"
 """The list of types for error messages."""
 
+_Answer = TypeVar("_Answer")
+
 DEEPEST = 64
 """The limit on the nesting of a value in a file."""
+
+
+def _cache_by_class(function: Callable[[Any], _Answer]) -> Callable[[Any], _Answer]:
+    return lru_cache(maxsize=4096)(function)
 
 
 class Snapshot:
@@ -90,13 +97,13 @@ def is_atomic(kind: type) -> bool:
     return kind in SCALARS or kind in ATOMS or issubclass(kind, Enum)
 
 
-@lru_cache(maxsize=4096)
+@_cache_by_class
 def is_pydantic(kind: Any) -> bool:
     """Return True for a subclass of pydantic's `BaseModel`."""
     return get_member(kind, "__pydantic_fields_set__") is not None
 
 
-@lru_cache(maxsize=4096)
+@_cache_by_class
 def list_fields(kind: Any) -> tuple[str, ...] | None:
     """Return the names of the fields of a record or its snapshot, or None for any other class."""
     if issubclass(kind, Snapshot):
