@@ -38,6 +38,7 @@ from .. import __version__
 from ..properties._support.atomic_write import write_atomically
 from ..properties.history import Value
 from ..properties.values import Decoder, restore
+from .base.secret_sources import SOURCE, SecretSource, escape_for_json, name_slice
 from .fault import Fault
 from .faults import RollingRestart
 from .faults.installed import INSTALLED, find_kind
@@ -81,10 +82,13 @@ __all__ = [
     "Failure",
     "Filed",
     "ScheduleError",
+    "SecretSource",
     "decode",
     "encode",
+    "escape_for_json",
     "header",
     "locate_field",
+    "name_slice",
     "read",
     "versions",
     "write",
@@ -369,6 +373,8 @@ class _Decoder:
         self._has_tags = False
         self._text = text
         self._strange = strange
+        self._fetches_secrets = not strange and classes is None  # `classes` marks the check of a new file
+        self._choices: Mapping[str, object] = {}
         self._source = source
         self._scenario = scenario
         self._operations: Mapping[str, OperationSpec] = {}
@@ -399,6 +405,7 @@ class _Decoder:
         mutant = self._field(document, "mutant", str, "") or None
         if self._scenario is not None:
             self._operations = operations_of(self._scenario, mutant)
+            self._choices = self._scenario.mutant(mutant if mutant in self._scenario.mutants else None).settings
         schedule = Schedule(
             scenario=self._field(document, "scenario", str, None),
             seed=self._field(document, "seed", int, None),
@@ -474,7 +481,8 @@ class _Decoder:
 
     def _settings(self, document: dict[str, object]) -> dict[str, Value]:
         try:
-            return {str(name): restore(self._read_value(value)) for name, value in self._field(document, "settings", dict, {}).items()}
+            stored = self._field(document, "settings", dict, {})
+            return {str(name): restore(self._read_declared(name, data, self._choices.get(name))) for name, data in stored.items()}
         except ValueError as error:
             raise self.fail(f'"settings": {error}', "settings") from None
 
@@ -545,8 +553,18 @@ class _Decoder:
         spec = self._operations.get(call.operation)
         types = spec.types if spec is not None else {}
         # `Call` has taken snapshots of the JSON.
-        arguments = {name: self._read_value(restore(value), types.get(name)) for name, value in call.arguments.items()}
+        choices = spec.arguments if spec is not None else {}
+        arguments = {
+            name: self._read_declared(name, restore(value), choices.get(name), types.get(name)) for name, value in call.arguments.items()
+        }
         return msgspec.structs.replace(call, arguments=arguments)
+
+    def _read_declared(self, name: str, data: object, choices: object, annotation: object = None) -> Value:
+        """Read a setting or an argument.  The file may hold the source of a secret instead."""
+        if not self._has_tags or not isinstance(data, dict) or SOURCE not in data:
+            return self._read_value(data, annotation)
+        source = msgspec.convert(data[SOURCE], SecretSource)
+        return source.fetch(repr(name[:40]), choices, self._read_value) if self._fetches_secrets else None
 
     def _read_value(self, data: object, annotation: object = None) -> Value:
         if not self._has_tags:

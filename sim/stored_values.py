@@ -15,6 +15,7 @@ import msgspec
 
 from ..properties.history import Value
 from ..properties.values import Decoder, Encoder, RestoreError, StoreError, is_value
+from .base.secret_sources import SOURCE, SecretSource
 from .fault import Fault
 from .schedule import Call, Load
 
@@ -65,6 +66,8 @@ class ValueWriter:
         """Return a value as JSON.  `place` names it in `problems`."""
         if _is_plain(value):
             return value
+        if isinstance(value, SecretSource):
+            return {SOURCE: msgspec.to_builtins(value)}
         try:
             data = self._encoder.encode(value)
             self._read_back(data)

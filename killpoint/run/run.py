@@ -24,9 +24,9 @@ from ..explore.explain.races import explain_races
 from ..explore.explain.story import build_story
 from ..explore.references import read
 from ..explore.storage.schedule_files import encode_run
-from ..explore.storage.secret_check import find_needed_secret
 from ..explore.storage.stale import has_code_changed, list_server_changes, stale_warning, variant_warning
 from ..explore.storage.unchanged import list_changed_inputs, note_inputs
+from ..explore.storage.withholding import find_stored_secret
 from ..explore.support.hash_seeds import parse_hash_seed
 from ..properties._support.atomic_write import write_atomically
 from ..properties._support.unmasked_files import warn_of_secret
@@ -326,7 +326,7 @@ class Run:
             OSError: The file cannot be written.
         """
         write_atomically(path, [encode_run(self.record, self.scenario, note_inputs(self.record, self.scenario), Path(path)).encode()])
-        warn_of_secret(path, find_needed_secret(self.record.schedule))
+        warn_of_secret(path, find_stored_secret(self.record.schedule, self.scenario))
 
     # -- inspection -------------------------------------------------------------------------------
 

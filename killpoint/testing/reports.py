@@ -14,7 +14,7 @@ from ..explore.findings.finding import Finding, explain_in_time, format_saved_no
 from ..explore.findings.regressions import SavedFailure
 from ..explore.shrink.shrinker import Shrinker
 from ..explore.storage.schedule_files import SaveAttempt, file_name, save
-from ..explore.storage.secret_check import list_secret_warnings
+from ..explore.storage.withholding import list_secret_warnings
 from ..explore.support.options import ExploreOptions
 from ..explore.support.throttle import PYTEST_INTERVAL, Throttle
 from ..properties._secrets.masking import mask_document
@@ -125,7 +125,7 @@ class Reporter:
         with SaveAttempt(self.options.folder) as attempt:
             save(record, self.scenario, self.options.folder, self.name, notes=file_notes or {})
             heading = f"{heading}: {path}"
-            self.notes += list_secret_warnings(record.schedule)
+            self.notes += list_secret_warnings(self.scenario, record.schedule)
         self.unsaved = attempt.problem
         heading = f"{heading}; {conditions_text(record, seed=False)}"
         report = explain_in_time(record, self.scenario) if repeats else FailureReport(record)

@@ -7,9 +7,9 @@ from binascii import crc32
 from pathlib import Path
 
 from ..explore.storage.schedule_files import encode_run, sanitize_name
-from ..explore.storage.secret_check import find_needed_secret
 from ..explore.storage.shared_text import shorten_reference
 from ..explore.storage.unchanged import note_inputs
+from ..explore.storage.withholding import find_stored_secret, withhold_secrets
 from ..explore.support.import_path import note_import_path
 from ..explore.support.options import ExploreOptions
 from ..properties._support.atomic_write import write_atomically
@@ -39,8 +39,8 @@ def save_script(path: Path, run: Record | Schedule, scenario: type[Scenario]) ->
     else:
         run = run.replace(scenario=shorten_reference(run.scenario, path))
         code = scenario.mutant(run.mutant)._kp_private_hooks().digest_shared_code()
-        codec.write(path, run, code=code, notes=note_import_path())
-    warn_of_secret(path, find_needed_secret(run.schedule if isinstance(run, Record) else run))
+        codec.write(path, withhold_secrets(run, scenario), code=code, notes=note_import_path())
+    warn_of_secret(path, find_stored_secret(run.schedule if isinstance(run, Record) else run, scenario))
 
 
 def is_final_attempt() -> bool:

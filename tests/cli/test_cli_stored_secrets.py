@@ -1,4 +1,4 @@
-"""No file holds a secret, unless the replay of a failure needs it."""
+"""No file holds a secret, unless the replay of a failure needs it and has no other source."""
 
 import warnings
 from base64 import b64encode
@@ -33,6 +33,7 @@ from killpoint.sim.schedule import Call, Drawn, MachineSteps, Schedule, Step
 from killpoint.sim.session import run
 
 WORD = "inVented41Kq77zP"
+TOKEN = "madeUp83Jw20xQ6t"
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,6 +76,16 @@ class Stopping(Service):
     @operation(item=[WORD])
     async def send(self, client, item):
         return await client.request("db", item and "stop", timeout=1)
+
+
+class Drawing(Service):
+    @operation(item=st.just(("api_key", TOKEN)))
+    async def send(self, client, item):
+        return await client.request("db", item and "stop", timeout=1)
+
+
+class Configured(Service):
+    settings = {"api_token": ["", TOKEN, TOKEN.encode(), Card("ash", TOKEN)]}  # noqa: RUF012  # as users write it
 
 
 @pytest.fixture(autouse=True)
@@ -144,10 +155,64 @@ def test_a_search_without_a_failure_stores_no_secret(killpoint, options):
 
 
 @pytest.mark.slow
-def test_a_failure_warns_of_the_secret_that_it_needs(killpoint):
+def test_a_failure_replays_with_the_position_of_a_listed_secret(killpoint):
     ended = killpoint("explore", f"{__file__}:Stopping", "--seed=1", "--jobs=1")
-    assert "holds a secret from $BROKER_URL, which its replay needs" in ended.out
-    assert load(list_leaks()[0]).comparison == "same failure"
+    assert (ended.code, "holds a secret" in ended.out + ended.err, list_leaks()) == (1, False, [])
+    assert load(next(Path(".killpoint").glob("*.json"))).comparison == "same failure"
+
+
+@pytest.mark.slow
+def test_a_failure_warns_of_a_secret_without_a_source(killpoint):
+    ended = killpoint("explore", f"{__file__}:Drawing", "--seed=1", "--jobs=1")
+    assert "holds a secret in `api_key`, which its replay needs" in ended.out
+    assert load(list_leaks(TOKEN)[0]).comparison == "same failure"
+
+
+def save_with(token, item=0):
+    schedule = Schedule(f"{__file__}:Configured", 1, (Call(0.1, "c1", "send", {"item": item}),), settings={"api_token": token})
+    Run(run(schedule, Configured), Configured).save("saved")
+    return schedule
+
+
+@pytest.mark.parametrize("position", [1, 2, 3])
+def test_a_listed_setting_is_stored_as_its_position(position, capsys):
+    schedule = save_with(Configured.settings["api_token"][position])
+    assert codec.read(Path("saved"), Configured).schedule.settings == schedule.settings
+    assert f'"api_token": {{"$from": {{"choice": {position}}}}}' in Path("saved").read_text()
+    assert (capsys.readouterr().err, list_leaks(TOKEN)) == ("", [])
+    with pytest.raises(codec.ScheduleError, match="only its position"):
+        codec.read(Path("saved"), Service)
+
+
+@pytest.mark.parametrize("wrap", [str, "Bearer {}".format, lambda word: ("user", word), lambda word: {"headers": [word, word]}])
+def test_a_secret_from_the_environment_is_stored_as_its_variable(wrap, monkeypatch, capsys):
+    word = 'Zq7"mK2\\vB9xT4wé'
+    monkeypatch.setenv("MY_SECRET", word)
+    schedule = save_with(wrap(word), item=wrap(word))
+    read = codec.read(Path("saved"), Configured).schedule
+    assert (read.settings, read.actions) == (schedule.settings, schedule.actions)
+    assert (capsys.readouterr().err, list_leaks("vB9xT4w")) == ("", [])
+    monkeypatch.delenv("MY_SECRET")
+    assert codec.header(Path("saved")).seed == 1
+    with pytest.raises(codec.ScheduleError, match="set the variable 'MY_SECRET'"):
+        codec.read(Path("saved"), Configured)
+
+
+def test_a_password_from_a_url_follows_that_variable(monkeypatch):
+    save_with("", item=("user", WORD))
+    assert list_leaks() == []
+    monkeypatch.setenv("BROKER_URL", "amqp://shop:changed@queue/")
+    assert codec.read(Path("saved"), Configured).schedule.actions[0].arguments == {"item": ("user", "changed")}
+
+
+@pytest.mark.parametrize(("token", "text"), [(f"other-{TOKEN}", f"other-{TOKEN}"), (("api_key", TOKEN), f'["api_key", "{TOKEN}"]')])
+def test_a_replay_asks_for_any_other_secret_setting(token, text, monkeypatch):
+    schedule = save_with(token)
+    assert list_leaks() == list_leaks(TOKEN) == []
+    with pytest.raises(codec.ScheduleError, match="set the variable 'KILLPOINT_SECRET_API_TOKEN'"):
+        codec.read(Path("saved"), Configured)
+    monkeypatch.setenv("KILLPOINT_SECRET_API_TOKEN", text)
+    assert codec.read(Path("saved"), Configured).schedule.settings == schedule.settings
 
 
 @pytest.mark.slow
@@ -205,7 +270,8 @@ def test_a_secret_is_found_wherever_a_stream_is_cut(offset):
 def test_a_requested_file_stays_exact_and_warns_of_its_secret(write, item, capsys):
     write(run(Schedule("", 1, (Call(0.1, "c1", "send", {"item": item}),)), Service), "saved")
     printed = capsys.readouterr().err
-    assert ("Warning: 'saved' holds a secret" in printed) == (item != "plain")
+    has_source = item == WORD and "$from" in Path("saved").read_text()
+    assert ("Warning: 'saved' holds a secret" in printed) == (item != "plain" and not has_source)
     assert WORD not in printed
     assert masking.MASK not in Path("saved").read_text()
 

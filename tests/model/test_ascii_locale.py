@@ -20,10 +20,11 @@ def run(system, folder, line):
 
 
 def test_shardex_escapes_a_name_and_keeps_its_json_valid(tmp_path):
-    (tmp_path / "names.jsonl").write_text('{"id": "Zoë 🙂", "vector": [1, 2]}\n', encoding="utf-8")
+    (tmp_path / "names.jsonl").write_text('{"id": "Zoë🙂", "vector": [1, 2]}\n', encoding="utf-8")
     run("shardex", tmp_path, "build index names.jsonl")
     assert r"Zo\xeb" in run("shardex", tmp_path, "search index [1,2]")
-    assert "Zoë 🙂" in str(json.loads(run("shardex", tmp_path, "search index [1,2] --json")))
+    assert "Zoë🙂" in str(json.loads(run("shardex", tmp_path, "search index [1,2] --json")))
+    assert "removed 1" in run("shardex", tmp_path, "remove index Zoë🙂")
 
 
 def test_civictrust_escapes_a_name(tmp_path):

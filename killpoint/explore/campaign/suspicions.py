@@ -240,7 +240,8 @@ class Suspicions:
         for number, written in self._list_files().items():
             if number not in self.open and written != self._earlier.get(number):
                 with suppress(OSError, codec.ScheduleError):
-                    check = codec.read(self._locate(number)).made_by.get(_NOTE, "a property")
+                    path = self._locate(number)
+                    check = codec.decode(path.read_bytes(), str(path), strange=True).made_by.get(_NOTE, "a property")
                     suspects[number] = Suspect(number, check, "its worker was stopped during the confirmation")
         return suspects
 

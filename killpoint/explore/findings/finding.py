@@ -46,7 +46,7 @@ from ..shrink.ordering import size
 from ..shrink.shrinker import Shrinker, Shrunk
 from ..shrink.slippage import describe_slippage
 from ..storage.schedule_files import ORIGINALS, SAVE_ERRORS, UNSHRUNK, SaveAttempt, file_name, save, write_failure
-from ..storage.secret_check import list_secret_warnings
+from ..storage.withholding import list_secret_warnings
 from ..support.hash_seeds import HASH_SEED
 from ..support.time_limits import TimeLimit
 from .other_seeds import SeededReplays
@@ -354,7 +354,7 @@ def shrink_and_save(
         begin("looking for the first difference between replays")
         report = add_first_difference(finding.report, scenario, finding.record.schedule.scenario, finding.path, stop)
         finding = msgspec.structs.replace(finding, explanation=report)
-    if not finding.unsaved and (warnings := list_secret_warnings(shrunk.schedule, unshrunk.schedule)):
+    if not finding.unsaved and (warnings := list_secret_warnings(scenario, shrunk.schedule, unshrunk.schedule)):
         report = msgspec.structs.replace(finding.report, warnings=(*finding.report.warnings, *warnings))
         finding = msgspec.structs.replace(finding, explanation=report)
     return finding

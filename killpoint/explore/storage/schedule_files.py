@@ -22,10 +22,10 @@ from ...sim.scenario import Scenario
 from ...sim.scenario.hash_seed import OWN_SEED
 from ..support.hash_seeds import HASH_SEED
 from ..support.import_path import note_import_path
-from .secret_check import strip_secrets
 from .shared_text import shorten_reason, shorten_reference
 from .stale import strike_notes
 from .unchanged import note_inputs
+from .withholding import withhold_secrets
 
 __all__ = ["FIRST", "ORIGINALS", "STEP", "UNSHRUNK", "encode_run", "file_name", "next_step", "sanitize_name", "save", "write_failure"]
 __all__ += ["SAVE_ERRORS", "SaveAttempt", "prepare_folder"]
@@ -127,15 +127,14 @@ def next_step(filed: codec.Filed, record: Record) -> int:
 
 def encode_run(record: Record, scenario: type[Scenario], notes: Mapping[str, str] = MappingProxyType({}), path: Path | None = None) -> str:
     """Return the content of a run's schedule file at `path`: the schedule, any failure, the injected faults, and the digest of the code."""
+    note_run_secrets(record)
+    schedule = withhold_secrets(record.schedule, scenario)  # before the reason is masked, which may quote a setting
     failure = None
     if record.failure is not None:
-        note_run_secrets(record)
         failure = codec.Failure(*record.failure.signature, shorten_reason(record.failure.reason), record.digest, find_stall_start(record))
-    schedule = record.schedule.replace(scenario=shorten_reference(record.schedule.scenario, path))
+    schedule = schedule.replace(scenario=shorten_reference(record.schedule.scenario, path))
     if (machine := schedule.machine) is not None:
         schedule = schedule.replace(machine=replace(machine, reference=shorten_reference(machine.reference, path)))
-        note_run_secrets(record)
-        schedule = strip_secrets(schedule)
     code = scenario.mutant(record.schedule.mutant)._kp_private_hooks().digest_shared_code()
     if OWN_SEED is not None:
         notes = {HASH_SEED: str(OWN_SEED), **notes}

@@ -1,7 +1,7 @@
 """Keep secrets out of files.  A secret is whatever a report would mask or leave out, even if the user has asked to see secrets.
 
 - Text for readers is masked.
-- The schedule of a failure keeps only the secrets that its replay needs, and the report warns of them.
+- The schedule of a failure names the source of a secret instead (`withholding.py`).  The report warns of one that has no source.
 - The schedule of any other run is not saved unasked if its replay needs a secret.
 - A file that the user has asked for stays exact, with a warning (`write_unmasked`).
 - A result with a secret is not cached.
@@ -31,7 +31,7 @@ from ...report.value_secrets import Part, list_parts
 from ...sim.record import Record
 from ...sim.schedule import Drawn, Schedule, is_rule_action
 
-__all__ = ["SecretError", "find_needed_secret", "find_secret", "list_secret_warnings", "mask_results", "refuse_secrets", "strip_secrets"]
+__all__ = ["SecretError", "find_needed_secret", "find_secret", "mask_results", "refuse_secrets", "strip_secrets"]
 
 _Results = TypeVar("_Results")
 
@@ -60,7 +60,7 @@ def strip_secrets(schedule: Schedule) -> Schedule:
 
 
 def find_needed_secret(schedule: Schedule) -> str:
-    """Describe a secret that remains in the file of a schedule, or return ""."""
+    """Describe a secret that the replay of a schedule needs, or return ""."""
     stripped = strip_secrets(schedule)
     return find_secret((stripped.settings, stripped.actions, stripped.steps))
 
@@ -74,14 +74,6 @@ def refuse_secrets(record: Record) -> None:
     note_run_secrets(record)
     if secret := find_needed_secret(record.schedule):
         raise SecretError(f"its schedule holds {secret}")
-
-
-def list_secret_warnings(*schedules: Schedule) -> list[str]:
-    """Return a warning if the file of one of the schedules holds a secret."""
-    for schedule in schedules:
-        if secret := find_needed_secret(schedule):
-            return [f"Warning: a saved schedule holds {secret}, which its replay needs.  Do not share it if that secret is real."]
-    return []
 
 
 def mask_results(results: _Results) -> _Results:

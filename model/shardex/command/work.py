@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 from argparse import Namespace
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
@@ -121,7 +122,9 @@ def _result_to_json(found: Found) -> Mapping[str, object]:
 
 
 def _run_remove(options: Namespace) -> int:
-    documents = [document_id(unquote_name(name)) for name in options.documents]
+    # An ASCII locale leaves the bytes of other characters undecoded.
+    names = [os.fsencode(name).decode(errors="surrogateescape") for name in options.documents]
+    documents = [document_id(unquote_name(name)) for name in names]
     with progress_bars() as tell, Shardex.open(options.index, progress=tell) as index:
         removed = index.remove_documents(documents)
         left = len(index)
