@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import gc
 import inspect
+import os
 import traceback
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import takewhile
-from pathlib import PurePath
+from pathlib import Path
 from types import AsyncGeneratorType, CodeType, FrameType
 from typing import Any, TypeVar
 
@@ -101,12 +102,13 @@ def name_package(filename: str) -> str:
 
 @cache_per_project
 def name_source(filename: str) -> str:
-    """Return the short name of a source file.  It begins with the file's package, unless the file is in the user's project."""
+    """Return the short name of a source file.  An installed file has its whole path in its package, and any other only its own package."""
     origin = find_origin(filename)
     if origin.owner in (Owner.LIBRARY, Owner.KILLPOINT) and origin.path:
-        return origin.path.removeprefix("killpoint/model/")
-    path = PurePath(filename)
-    return "/".join(path.parts[-2:]) if path.name == "__init__.py" else path.name
+        return origin.path
+    path = Path(filename)
+    is_in_package = path.name == "__init__.py" or (path.is_absolute() and os.path.isfile(path.parent / "__init__.py"))  # noqa: PTH113
+    return "/".join(path.parts[-2:]) if is_in_package else path.name
 
 
 def select_frames(files: Sequence[str], most: int = 0) -> list[int]:

@@ -258,3 +258,13 @@ def test_evidence_has_the_type_and_the_operation_of_each_line(combined):
     [row] = [row for row in evidence.list_rows() if row.kind == "call"]
     assert (row.operation, row.refusal.partition(":")[0]) == (0, "cannot be placed")
     assert {type(line) for line in evidence.lines} == {str}
+
+
+@pytest.mark.parametrize(
+    ("file", "shown"),
+    [("site-packages/pool/sync/base.py", "pool/sync/base.py"), ("src/shop/base.py", "shop/base.py"), ("scripts/base.py", "base.py")],
+)
+def test_a_path_names_its_package(tmp_path, file, shown):
+    (tmp_path / "src/shop").mkdir(parents=True)
+    (tmp_path / "src/shop/__init__.py").touch()
+    assert str(SourceLine(str(tmp_path / file), 7, "get")) == f"{shown}:7 get"
