@@ -19,8 +19,6 @@ from .errors import ScenarioError
 
 __all__ = ["FileView", "MissingFileError", "find_machine"]
 
-_Path = str | os.PathLike[str]
-
 
 class MissingFileError(FileNotFoundError):
     """A host does not have the path that a `FileView` was asked for."""
@@ -45,7 +43,7 @@ class FileView:
         self._locate = locate
         self._on_read = on_read
 
-    def read_bytes(self, path: _Path) -> bytes:
+    def read_bytes(self, path: str | os.PathLike[str]) -> bytes:
         """Return the content of a file.
 
         Args:
@@ -64,7 +62,7 @@ class FileView:
             self._on_read(name, len(content))
         return content
 
-    def read_text(self, path: _Path, encoding: str = "utf-8") -> str:
+    def read_text(self, path: str | os.PathLike[str], encoding: str = "utf-8") -> str:
         """Return the decoded content of a file, with its own line endings.  It raises as `read_bytes` does.
 
         Args:
@@ -73,7 +71,7 @@ class FileView:
         """
         return self.read_bytes(path).decode(encoding)
 
-    def exists(self, path: _Path) -> bool:
+    def exists(self, path: str | os.PathLike[str]) -> bool:
         """Return True if a path leads to a regular file or a directory.
 
         Args:
@@ -83,7 +81,7 @@ class FileView:
         with self._open(name) as tree:
             return _resolve(tree, name) is not None
 
-    def listdir(self, path: _Path = ".") -> list[str]:
+    def listdir(self, path: str | os.PathLike[str] = ".") -> list[str]:
         """Return the sorted names in a directory.
 
         Args:
@@ -99,7 +97,7 @@ class FileView:
                 raise self._make_error(errno.ENOTDIR, name)
             return sorted(entry.list_names())
 
-    def glob(self, pattern: _Path) -> list[str]:
+    def glob(self, pattern: str | os.PathLike[str]) -> list[str]:
         """Return the sorted paths that match a pattern, such as `/var/lib/**/*.pem`.
 
         Args:
