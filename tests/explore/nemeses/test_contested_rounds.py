@@ -6,6 +6,7 @@ from test_bridge_restart import Paxos
 from benchmarks.systems.textbook.design import election_votes
 from killpoint.explore.campaign import search
 from killpoint.explore.campaign.coverage import make_empty_tally
+from killpoint.explore.catalog import find_scenario
 from killpoint.explore.generate import generate_named
 from killpoint.sim.schedule import QUORUM_SAFE
 
@@ -40,3 +41,10 @@ def test_contested_elections_keep_the_budget_and_need_a_leader_if_there_are_oper
     drawn = generate_named(election_votes.Good, 1, 0, nemesis="contested-elections", budget=QUORUM_SAFE)
     assert (drawn.nemeses[0], drawn.schedule.budget) == ("contested-elections", QUORUM_SAFE)
     assert "contested-elections" not in generate_named(Paxos, 1, 0, nemesis="contested-elections,poisson").nemeses
+
+
+@pytest.mark.smoke
+def test_two_candidates_that_share_a_restarting_voter_show_a_forgotten_vote():
+    civictrust = find_scenario("civictrust")
+    assert search(civictrust, seed=1, examples=12, nemesis="contested-elections", mutant="vote-not-persisted").failure
+    assert search(civictrust, seed=1, examples=12, nemesis="contested-elections") is None
