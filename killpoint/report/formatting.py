@@ -53,7 +53,13 @@ _EFFECTS_AT_LENGTH = {
     "over-budget": "did nothing: over budget, a quorum-safe run may not impair this many hosts",
     "never-reached": "never injected: its injection point was not reached before the faults ended",
 }
-_LOSS_WORDS = {"cut": "partitioned", "apart": "linked to the other copy", "dead": "host down", "connection-drop": "connection dropped"}
+_LOSS_WORDS = {
+    "moved": "old address",
+    "cut": "partitioned",
+    "apart": "linked to the other copy",
+    "dead": "host down",
+    "connection-drop": "connection dropped",
+}
 
 
 def reword_loss(text: str) -> str:

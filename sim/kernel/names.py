@@ -7,8 +7,8 @@ other names.  Faults can make that resolver unavailable to a host, or let it ret
 from __future__ import annotations
 
 import socket
-from collections.abc import Sequence
-from contextlib import suppress
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
 from operator import index as as_integer
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -47,6 +47,7 @@ class Resolver:
         self.machines = {machine.name.lower(): machine for machine in reversed(machines)}
         self.outages: dict[str, list[LookupOutage]] = {}
         self._published: dict[str, int] = {}
+        self._deferred: list[float] | None = None
 
     def publish(self, machine: KernelHost, moves: int) -> None:
         """Answer with the addresses that a machine had after this many moves, unless later ones are known already."""
@@ -81,6 +82,15 @@ class Resolver:
         """Return True if a query of this host would block now."""
         outage = self.find_outage(asker)
         return outage is not None and outage.seconds > 0
+
+    @contextmanager
+    def defer_waits(self) -> Iterator[list[float]]:
+        """Yield a list that gets the seconds for which lookups would block.  The caller must wait for that long after the block."""
+        self._deferred = []
+        try:
+            yield self._deferred
+        finally:
+            self._deferred = None
 
     def query(self, asker: KernelHost, subject: str) -> LookupOutage | None:
         """Begin the lookup of a name or an address.  Return the outage that makes it fail, and count it."""
@@ -119,7 +129,9 @@ class Resolver:
         outage = self.query(asker, subject)
         if outage is None:
             return
-        if outage.seconds:
+        if outage.seconds and self._deferred is not None:
+            self._deferred.append(outage.seconds)
+        elif outage.seconds:
             threads.block(asker, outage.seconds)
         raise make_lookup_error(outage.code)
 

@@ -11,6 +11,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from functools import wraps
 from typing import TYPE_CHECKING, Any, TypeVar
 
+import outcome
 import trio
 from trio._socket import _resolver, _socket_factory, _SocketType
 
@@ -179,12 +180,13 @@ class _Resolver(trio.abc.HostnameResolver):
         return await self._look_up(names.getnameinfo, sockaddr, flags)
 
     async def _look_up(self, function: Callable[..., _Result], *arguments: object) -> _Result:
-        """Call a function of `dns.py`.  trio always takes a thread for that, but only a lookup that blocks needs one."""
-        machine = self._machine
+        """Call a function of `dns.py`.  A lookup that would block one of trio's threads suspends only the calling task."""
         await trio.lowlevel.checkpoint()
-        if machine.world.resolver.would_wait(machine):
-            return await trio.to_thread.run_sync(function, machine, *arguments, abandon_on_cancel=True)
-        return function(machine, *arguments)
+        with self._machine.world.resolver.defer_waits() as waits:
+            result = outcome.capture(function, self._machine, *arguments)
+        for seconds in waits:
+            await trio.sleep(seconds)
+        return result.unwrap()
 
 
 def make(machine: Machine, family: int, type: int, proto: int) -> HostSocket:  # noqa: A002

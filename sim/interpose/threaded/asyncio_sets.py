@@ -26,33 +26,32 @@ def _hashes_by_age(item: object) -> bool:
 
 
 class _OrderedSet(set[Any]):
-    """A set that lists its items in the order of their addition, unless all of them hash by age.
-
-    Items that another method than `add` has put in come last.
-    """
+    """A set that lists the items that do not hash by age in the order of their addition.  Without such items it is a plain set."""
 
     def __init__(self, items: Iterable[Any] = ()) -> None:
         if not isinstance(items, Collection):
             items = list(items)
         super().__init__(items)
-        self._order = dict.fromkeys(items)
+        self._order = {item: None for item in items if not _hashes_by_age(item)}
 
     def add(self, item: Any) -> None:
-        self._order[item] = None
+        if not _hashes_by_age(item):
+            self._order[item] = None
         super().add(item)
 
     def __iter__(self) -> Iterator[Any]:
-        if all(map(_hashes_by_age, super().__iter__())):
+        if not self._order:
             return super().__iter__()
         ordered = [item for item in self._order if item in self]
-        return iter([*ordered, *self.difference(ordered)])
+        return iter([*sorted(self.difference(ordered), key=hash), *ordered])
 
     def pop(self) -> Any:
-        if not self:
-            return super().pop()
-        item = next(iter(self))
-        self.remove(item)
-        return item
+        while self._order:
+            item, _ = self._order.popitem()
+            if item in self:
+                self.remove(item)
+                return item
+        return super().pop()
 
 
 def _create_set(items: Iterable[Any] = ()) -> set[Any]:

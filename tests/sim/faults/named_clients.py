@@ -72,5 +72,13 @@ def describe_names(_host=None):
     time.sleep(1000)
 
 
+def connect_in_background():
+    async def main():
+        asyncio.create_task(asyncio.open_connection("store", 1))  # noqa: RUF006  # its error reaches the loop's handler
+        await asyncio.sleep(1000)
+
+    asyncio.run(main())
+
+
 if __name__ == "__main__":
     globals()[sys.argv[1]]()

@@ -100,6 +100,11 @@ def test_a_moved_host_knows_its_own_names_without_the_resolver(front):
     assert lines == ["10.0.0.1 127.0.0.1 127.0.0.1", *usual, "10.1.0.1 127.0.0.1 127.0.0.1", *usual]
 
 
+@pytest.mark.parametrize("front", [lambda _host: named_clients.connect_in_background(), as_process("connect_in_background")])
+def test_a_refused_connection_by_name_is_tolerated_in_a_background_task(front):
+    assert list_printed(front, 5) == []
+
+
 def test_a_lookup_failure_is_effective_only_if_a_lookup_meets_it():
     actions = tuple(Inject(0.5, faults.LookupFailure(host, duration=1)) for host in ("front", "store"))
     record = run(Schedule("Names", 1, actions, budget="unlimited"), create_scenario(named_clients.look_up_in_thread))

@@ -47,7 +47,7 @@ def test_wait_returns_plain_futures_in_the_given_order():
         for future in futures[::2]:
             future.set_result(None)
         done, pending = await asyncio.wait(futures, timeout=1)
-        return isinstance(done, set), list(done) == futures[::2], [pending.pop() for _ in range(len(pending))] == futures[1::2]
+        return isinstance(done, set), list(done) == futures[::2], [pending.pop() for _ in range(len(pending))] == futures[::-2]
 
     assert run_in_host(main) == (True, True, True)
 
