@@ -22,7 +22,7 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import cached_property, partial
 from math import inf
 from random import Random
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol, cast
 from weakref import proxy
 
 import msgspec
@@ -257,7 +257,7 @@ class Machine:
         if hasattr(self.program, "create_engine"):
             self.engine = self.processes = self.program.create_engine(self)
         elif self.world.config.loop == "trio" and inspect.iscoroutinefunction(self.program):
-            self._start_trio(RunCall(main))
+            self._start_trio(RunCall(cast("Callable[[], Any]", main)))
         else:
             # A plain function may still turn out to be a trio program.  See `switch_engine`.
             self._threads = ThreadEngine(self, main)
