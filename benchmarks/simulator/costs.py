@@ -4,6 +4,7 @@
 
 - basics: a message and a sleep as multiples of a bare trio checkpoint, idle Raft, and a restart.  The figures are medians.
 - tuples, copies: a message that is a tuple, and one that is a dict or a dataclass.
+- hosts: a run with ten times the hosts, without and with partitions.
 - memory: the peak of a run with a million messages, without and with the full trace.
 - nodes, clocks, messages: an event among 5 to 100 nodes, a clock reading, and the immutability check of a large message.  Each figure is
   the least of three rounds.
@@ -18,6 +19,7 @@ from statistics import median
 from typing import NamedTuple
 
 from benchmarks.simulator._large_runs import measure_clocks, measure_messages, measure_nodes
+from benchmarks.simulator._many_hosts import measure_hosts
 from benchmarks.simulator._small_runs import Figures, measure_basics, measure_copies, measure_memory, measure_tuples
 from benchmarks.support.command import Parser, Table, parse_count
 from benchmarks.support.processes import call_in_new_process
@@ -39,6 +41,7 @@ CASES = {
     "memory-bare": Case(partial(measure_memory, trace=False)),
     "memory-traced": Case(partial(measure_memory, trace=True)),
     "nodes": Case(measure_nodes, min, rounds=3, collects_garbage=False),
+    "hosts": Case(measure_hosts, rounds=3),
     "clocks": Case(measure_clocks, min, rounds=3, collects_garbage=False),
     "messages": Case(measure_messages, min, rounds=3, collects_garbage=False),
 }

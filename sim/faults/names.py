@@ -38,11 +38,14 @@ class LookupFailure(Fault, frozen=True):
     Each lookup blocks for `timeout` seconds, and then raises `socket.gaierror` with the code `error`.  That is `EAI_AGAIN` for a name
     server that is down, and `EAI_NONAME` for a missing record.  Numeric addresses, `localhost` and the host's own name still resolve, and
     open connections still work.  The host counts as impaired, and must recover when lookups work again.
+
+    With `clients`, the lookups of all clients fail too, even if the budget spares the target.
     """
 
     target: str
     error: str = "EAI_AGAIN"
     timeout: float = 0.0
+    clients: bool = False
 
     def __post_init__(self) -> None:
         if self.error not in _ERRORS:
@@ -51,17 +54,19 @@ class LookupFailure(Fault, frozen=True):
 
     @classmethod
     def draw(cls, random: Random, cast: Cast, timeout: float = RESOLVER_TIMEOUT) -> Self:
-        """Draw a host or a client, and in equal shares a name server that refuses, lacks the record, or is silent for `timeout` seconds."""
-        target = target_of(random, cast)
-        if cast.clients and random.random() < 0.25:  # the library under test may run in an operation
-            target = random.choice(cast.clients)
+        """Draw a name server that refuses, lacks the record, or is silent for `timeout` seconds.  Half of the faults hit the clients too."""
         error, seconds = random.choice([("EAI_AGAIN", 0.0), ("EAI_NONAME", 0.0), ("EAI_AGAIN", timeout)])
-        return cls(target=target, error=error, timeout=seconds, duration=duration_of(random, least=0.2, most=5.0))
+        clients = random.random() < 0.5  # the library under test may run in an operation
+        return cls(target_of(random, cast), error, seconds, clients, duration=duration_of(random, least=0.2, most=5.0))
 
     def describe(self) -> str:
         """Return a description such as `lookup-failure n1, EAI_AGAIN after 10 s`."""
-        text = f"{self.kind()} {self.target}, {self.error}"
+        text = f"{self.kind()} {self.target}{' and clients' if self.clients else ''}, {self.error}"
         return f"{text} after {self.timeout:g} s" if self.timeout else text
+
+    def _kp_apply_limits(self, limits: Limits, cast: Cast) -> Self:
+        fault = super()._kp_apply_limits(limits, cast)
+        return fault if limits.hosts is None else msgspec.structs.replace(fault, clients=False)
 
     def strike(self, world: World) -> FaultOutcome:
         """Make the lookups of the targeted hosts fail for `duration` seconds.  The effect outlasts a restart."""
@@ -78,7 +83,11 @@ class LookupFailure(Fault, frozen=True):
 
             world.end_later(self.duration, watch_machine(world, machine, ["lookup-failure"], end))
 
-        return strike_hosts(world, world.resolve_several(self.target, world.strike_action), begin)
+        outcome = strike_hosts(world, world.resolve_several(self.target, world.strike_action), begin)
+        clients = [name for name in world.clients if self.clients and name not in outcome.hosts]
+        for name in clients:
+            begin(world.machines[name])
+        return FaultOutcome("struck", (*outcome.hosts, *clients)) if clients else outcome
 
 
 class AddressChange(Fault, frozen=True):
@@ -140,7 +149,7 @@ def lookup_failures(*, hosts: Hosts = None, longest: float | None = None, timeou
     """Return a mix of `LookupFailure` faults.  `--faults all` leaves it out.
 
     Args:
-        hosts: The only hosts or roles whose lookups fail.
+        hosts: The only hosts or roles whose lookups fail.  The clients are then spared.
         longest: The most seconds for which new lookups fail.
         timeout: The seconds for which a lookup waits for a silent name server.  With 0, all lookups fail at once.
     """

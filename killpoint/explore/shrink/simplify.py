@@ -254,6 +254,8 @@ def _propose_faults(fault: Fault) -> Iterator[Fault]:
         yield vary_fault(fault, rate=1.0)  # removes the randomness
     if isinstance(fault, AddressChange) and fault.stale:
         yield vary_fault(fault, stale=0.0)
+    if isinstance(fault, LookupFailure) and fault.clients:
+        yield vary_fault(fault, clients=False)
     if isinstance(fault, LookupFailure) and (fault.timeout or fault.error != "EAI_AGAIN"):
         yield vary_fault(fault, timeout=0.0, error="EAI_AGAIN")
     if isinstance(fault, Cancellation) and fault.after:

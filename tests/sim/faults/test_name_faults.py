@@ -105,6 +105,18 @@ def test_a_refused_connection_by_name_is_tolerated_in_a_background_task(front):
     assert list_printed(front, 5) == []
 
 
+def test_the_lookups_of_clients_fail_even_if_the_budget_spares_the_target():
+    class Direct(create_scenario(store)):
+        @operation()
+        def ping(self, client):
+            return try_connect("store")
+
+    actions = Inject(0.1, faults.LookupFailure("store", clients=True, duration=1)), Call(0.5, "c2", "ping", {}), Call(2, "c2", "ping", {})
+    record = run(Schedule("Direct", 1, actions), Direct)
+    assert [operation.result for operation in record.history.operations][:2] == ["gaierror", "connected"]
+    assert record.strikes[0].hosts == Direct.client_names()
+
+
 def test_a_lookup_failure_is_effective_only_if_a_lookup_meets_it():
     actions = tuple(Inject(0.5, faults.LookupFailure(host, duration=1)) for host in ("front", "store"))
     record = run(Schedule("Names", 1, actions, budget="unlimited"), create_scenario(named_clients.look_up_in_thread))
