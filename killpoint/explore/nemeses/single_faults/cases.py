@@ -10,7 +10,18 @@ from random import Random
 from typing import NamedTuple, TypeVar
 
 from ....sim.fault import Cast, Fault, vary_fault
-from ....sim.faults import Cancellation, ConnectionDrop, ConnectionReset, GracefulStop, Kill, Partition, Pause, PowerLoss, RollingRestart
+from ....sim.faults import (
+    Cancellation,
+    ConnectionDrop,
+    ConnectionReset,
+    GracefulStop,
+    Kill,
+    LookupFailure,
+    Partition,
+    Pause,
+    PowerLoss,
+    RollingRestart,
+)
 from ....sim.scenario import Scenario
 from ....sim.schedule import Boundary
 from ..context import fault_mix, find_contract
@@ -213,6 +224,8 @@ def choose_plainest(faults: Sequence[Fault], cast: Cast, random: Random) -> Faul
             return fault.shape == "isolate", cuts_peers, cuts_outsiders, fault.clients != (cuts_peers or cuts_outsiders)
         if isinstance(fault, ConnectionDrop | ConnectionReset):
             return not fault.segment, not fault.connection
+        if isinstance(fault, LookupFailure):
+            return fault.clients, not fault.timeout
         if isinstance(fault, Cancellation):  # every operation has a first await
             return (fault.awaits == 1,)
         return (isinstance(fault, PowerLoss) and fault.keep == "none",)
