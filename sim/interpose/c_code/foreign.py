@@ -77,7 +77,8 @@ def _guard_prototype(kind: Any) -> Any:
 
     def call(function: Any, *args: Any, **kwargs: Any) -> Any:
         name = names.get(_read_address(function))
-        if name is not None and not is_simulator(sys._getframe(1).f_code.co_filename):  # the hooks of C code forward calls in this way
+        caller = sys._getframe().f_back if name is not None else None
+        if caller is not None and not is_simulator(caller.f_code.co_filename):  # the hooks of C code forward calls in this way
             escapes.report(f"ctypes: {name}", args)
         return call_real(function, *args, **kwargs)
 
