@@ -26,8 +26,8 @@ from .._support.unmasked_files import write_unmasked
 from ..history import Complete, Event, History, HistoryError, HistoryValidator, Incident, Invoke, Observe, Outcome, Value, render
 from ..values import Decoder, Encoder, RestoreError, StoreError, is_value
 from ..values.atoms import ATOMS, PARSERS
-from ..values.encoding import FACTORIES, MUTABLE_TAGS, describe_record
-from ..values.kinds import DEEPEST, get_class, is_frozen_record, list_fields
+from ..values.encoding import FACTORIES, LATEST_TAGS, describe_record
+from ..values.kinds import DEEPEST, get_class, is_frozen_record, is_url, list_fields
 from ..values.parts import holds_snapshot, identify, list_parts
 from ..values.records import compares_by_identity
 from ..values.snapshots import take_template
@@ -84,7 +84,7 @@ def encode_history(history: Iterable[Event]) -> bytes:
 
 def _choose_version(values: _HistoryEncoder) -> int:
     """Return the oldest version that can hold the values."""
-    if not MUTABLE_TAGS.isdisjoint(values.tags):
+    if not LATEST_TAGS.isdisjoint(values.tags):
         return 4
     if values.distinct:
         return 3
@@ -334,7 +334,7 @@ def simplify_value(value: Value, error: type[Exception]) -> Value:
     """Return the tuple or scalar that stands for a value in a format without its type.  Raise `error` for other objects."""
     if isinstance(value, Enum):
         return value.value
-    if type(value) in ATOMS and type(value) is not int:
+    if (type(value) in ATOMS and type(value) is not int) or is_url(type(value)):
         return str(value)
     value = take_template(value)
     if isinstance(value, bytes):

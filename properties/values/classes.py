@@ -14,7 +14,7 @@ from pathlib import PurePath
 from types import CodeType, FrameType, FunctionType, ModuleType
 
 from .containers import find_content_type
-from .kinds import Snapshot, is_frozen_record, list_fields
+from .kinds import Snapshot, is_frozen_record, is_url, list_fields
 
 __all__ = ["STORED_NAME", "ClassIndex", "name_class"]
 
@@ -77,7 +77,7 @@ def _holds_values(kind: type, may_be_mutable: bool) -> bool:
         return False
     if may_be_mutable:
         return list_fields(kind) is not None or find_content_type(kind) is not None
-    return issubclass(kind, Enum) or is_frozen_record(kind)
+    return issubclass(kind, Enum) or is_frozen_record(kind) or is_url(kind)
 
 
 def _get_file(kind: type) -> str | None:

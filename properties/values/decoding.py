@@ -15,7 +15,7 @@ from .atoms import PARSERS
 from .classes import ClassIndex
 from .containers import FACTORY, find_content_type
 from .encoding import FACTORIES, describe_record
-from .kinds import DEEPEST, get_class, is_frozen_record, is_pydantic, list_fields
+from .kinds import DEEPEST, get_class, is_frozen_record, is_pydantic, is_url, list_fields
 from .records import build_record, compares_by_identity
 from .snapshots import FrozenBytes, FrozenDict, FrozenList, make_container, restore, take_snapshot
 from .stand_ins import make_member, make_record_class
@@ -35,6 +35,7 @@ _CLASS_TAGS = {
     "$enum": {"$enum", "name", "value", "equals"},
     "$record": {"$record", "fields", "attributes", "own_equality", "equality", "uncompared", "hidden"},
     "$object": {"$object", "fields", "attributes", "own_equality", "equality", "uncompared", "hidden"},
+    "$url": {"$url", "text"},
     "$container": {"$container", "content", "attributes", FACTORY},
     "$namedtuple": {"$namedtuple", "fields", "attributes", "own_equality", "equality"},
 }
@@ -99,6 +100,8 @@ class Decoder:
             raise RestoreError('a value cannot be an object, except a tagged one such as {"$dict": {"a": 1}}: see docs/reference/values.md')
         if tag == "$enum":
             return self._decode_member(content, data, depth)
+        if tag == "$url":
+            return self._decode_url(content, data.get("text"))
         if tag == "$container":
             return self._decode_container(content, data, depth)
         fields = self._decode_fields(data.get("fields"), depth)
@@ -113,6 +116,17 @@ class Decoder:
         if not all(isinstance(pair, list) and len(pair) == 2 for pair in content):
             raise TypeError("it needs a JSON object, or a list of [key, value] pairs")
         return FrozenDict((self.decode(key, depth), self.decode(item, depth)) for key, item in content)
+
+    def _decode_url(self, name: str, text: object) -> object:
+        try:
+            kind = self._find(name)
+        except LookupError:
+            if not self._stand_ins or not isinstance(text, str):
+                raise
+            return text
+        if not is_url(kind):
+            raise TypeError("its class is not a URL")
+        return kind(text)
 
     def _decode_container(self, name: str, data: dict[str, Any], depth: int) -> object:
         content = self.decode(data.get("content"), depth)

@@ -12,14 +12,14 @@ from typing import Any
 from .atoms import ATOMS
 from .classes import name_class
 from .containers import FACTORY
-from .kinds import DEEPEST, Snapshot, View, get_class, is_frozen_record, is_pydantic, list_fields
+from .kinds import DEEPEST, Snapshot, View, get_class, is_frozen_record, is_pydantic, is_url, list_fields
 from .records import compares_by_identity, has_own_equality, list_compared, list_hidden, read_attributes
 from .snapshots import CopyError, FrozenContainer, FrozenDict, FrozenList, FrozenRecord, FrozenSet, refuse, take_snapshot
 
-__all__ = ["FACTORIES", "MUTABLE_TAGS", "Encoder", "StoreError", "describe_record", "to_canonical_text", "to_json"]
+__all__ = ["FACTORIES", "LATEST_TAGS", "Encoder", "StoreError", "describe_record", "to_canonical_text", "to_json"]
 
-MUTABLE_TAGS = frozenset({"$list", "$dict", "$mutableset", "$bytearray", "$container", "$object"})
-"""The tags of mutable types.  A file with one is a history of version 4 or a schedule of format 8."""
+LATEST_TAGS = frozenset({"$list", "$dict", "$mutableset", "$bytearray", "$container", "$object", "$url"})
+"""The tags of mutable types and URLs.  A file with one is a history of version 4 or a schedule of format 8."""
 
 FACTORIES = {kind.__name__: kind for kind in (bool, bytearray, bytes, Counter, deque, dict, float, frozenset, int, list, set, str, tuple)}
 """The factories of a `defaultdict` that a file can name."""
@@ -82,6 +82,8 @@ class Encoder:
             return self._encode_member(value, depth + 1)
         if issubclass(kind, Snapshot):
             return self.encode_snapshot(value, depth + 1)
+        if is_url(kind):
+            return self._tag("$url", self._name(kind)) | {"text": str(value)}
         if self._is_frozen_record(kind):
             return self.encode_record(value, depth + 1)
         if isinstance(value, View):

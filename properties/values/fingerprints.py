@@ -17,7 +17,7 @@ from typing import Any
 import msgspec
 
 from .atoms import ATOMS
-from .kinds import SCALARS, is_pydantic, is_value, list_fields
+from .kinds import SCALARS, is_pydantic, is_url, is_value, list_fields
 from .records import read_attributes
 from .snapshots import keep, take_snapshot
 
@@ -87,6 +87,8 @@ class Fingerprints:
             return dict.items
         if issubclass(kind, msgspec.Struct):
             return msgspec.structs.astuple
+        if is_url(kind):
+            return lambda url: (str(url),)
         if kind in ATOMS:
             return lambda value: (ATOMS[kind].format(value),)
         names = list_fields(kind)

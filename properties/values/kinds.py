@@ -26,6 +26,8 @@ __all__ = [
     "is_atomic",
     "is_frozen_record",
     "is_pydantic",
+    "is_secret",
+    "is_url",
     "is_value",
     "list_fields",
 ]
@@ -94,7 +96,22 @@ def get_member(kind: type, name: str) -> Any:
 
 def is_atomic(kind: type) -> bool:
     """Return True if the instances of a class are values without parts."""
-    return kind in SCALARS or kind in ATOMS or issubclass(kind, Enum)
+    return kind in SCALARS or kind in ATOMS or issubclass(kind, Enum) or is_url(kind)
+
+
+def _extends(kind: type, module: str, *names: str) -> bool:
+    return any(base.__module__ == module and base.__name__ in names for base in kind.__mro__)
+
+
+@_cache_by_class
+def is_url(kind: type) -> bool:
+    """Return True for pydantic's URL types.  They are immutable, and their text is their whole state."""
+    return _extends(kind, "pydantic.networks", "_BaseUrl", "_BaseMultiHostUrl")
+
+
+def is_secret(kind: type) -> bool:
+    """Return True for pydantic's `SecretStr` and its relatives.  Each is a record with one hidden field."""
+    return _extends(kind, "pydantic.types", "_SecretBase")
 
 
 @_cache_by_class
@@ -117,6 +134,8 @@ def list_fields(kind: Any) -> tuple[str, ...] | None:
     if is_pydantic(kind):
         fields = get_member(kind, "__pydantic_fields__")
         return tuple(kind.model_fields if fields is None else fields)  # pydantic has the former from 2.10 on
+    if is_secret(kind):
+        return ("_secret_value",)
     if dataclasses.is_dataclass(kind):
         return tuple(field.name for field in dataclasses.fields(kind))
     if hasattr(kind, "__attrs_attrs__"):

@@ -9,7 +9,7 @@ from typing import Any
 
 import msgspec
 
-from .kinds import get_member, is_pydantic, list_fields
+from .kinds import get_member, is_pydantic, is_secret, list_fields
 
 __all__ = [
     "build_record",
@@ -23,6 +23,7 @@ __all__ = [
 ]
 
 _FIELDS_SET = "__pydantic_fields_set__"
+_CACHED_HASH = "_attrs_cached_hash"
 
 _blank_structs: dict[type, Any] = {}
 """An instance without data for each struct class.  msgspec can only skip `__post_init__` by copying an instance."""
@@ -44,7 +45,7 @@ def read_attributes(record: Any, fields: Collection[str]) -> dict[str, Any]:
     found = {
         name: item
         for name, item in getattr(record, "__dict__", {}).items()
-        if name not in fields and name != "__orig_class__" and not hasattr(get_member(kind, name), "__get__")
+        if name not in fields and name not in ("__orig_class__", _CACHED_HASH) and not hasattr(get_member(kind, name), "__get__")
     }
     if is_pydantic(kind):
         found |= record.__pydantic_extra__ or {}
@@ -68,9 +69,17 @@ def build_record(kind: Any, state: Mapping[str, Any]) -> Any:
         record = object.__new__(kind)
         for name in names:
             object.__setattr__(record, name, state[name])
+        if _caches_hash(kind):
+            object.__setattr__(record, _CACHED_HASH, None)
     if len(state) > len(names):
         vars(record).update({name: item for name, item in state.items() if name not in names})
     return record
+
+
+def _caches_hash(kind: Any) -> bool:
+    """Return True for an attrs class with `cache_hash=True`, whose constructor prepares the cache."""
+    code = getattr(kind.__hash__, "__code__", None)
+    return code is not None and _CACHED_HASH in code.co_names
 
 
 def _build_pydantic(kind: Any, names: Collection[str], state: Mapping[str, Any]) -> Any:
@@ -134,6 +143,8 @@ def list_compared(kind: Any) -> tuple[str, ...]:
 
 def list_hidden(kind: Any) -> list[str]:
     """Return the fields that are declared with `repr=False`."""
+    if is_secret(kind):
+        return list(list_fields(kind) or ())
     if dataclasses.is_dataclass(kind):
         return [field.name for field in dataclasses.fields(kind) if not field.repr]
     if is_pydantic(kind):

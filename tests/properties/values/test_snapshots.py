@@ -22,6 +22,7 @@ from killpoint.properties.readers import read_history
 from killpoint.properties.rendering import render
 from killpoint.properties.values import CopyError, Decoder, RestoreError, StoreError, from_json, restore, take_snapshot, to_json
 from killpoint.properties.writers import write_as
+from killpoint.report.value_secrets import list_parts
 
 attrs = pytest.importorskip("attrs")
 pydantic = pytest.importorskip("pydantic")
@@ -366,6 +367,26 @@ def test_a_copy_has_all_state_and_is_not_initialized_again():
         assert copy_of(indexed).index is not indexed.index
 
 
+class Login(pydantic.BaseModel):
+    site: pydantic.HttpUrl
+    password: pydantic.SecretStr
+
+
+def test_urls_and_secrets_of_pydantic_are_values_and_a_secret_stays_hidden():
+    login = Login(site="http://a.test", password="opensesame")
+    data = to_json(login)
+    assert restore(take_snapshot(login)) == from_json(data) == login
+    assert take_snapshot(login) != take_snapshot(Login(site="http://a.test", password="other"))
+    assert "opensesame" not in render(take_snapshot(login))
+    assert [part.value for part in list_parts(take_snapshot(login)) if part.is_hidden] == ["opensesame"]
+
+
+@pytest.mark.parametrize("slots", [False, True])
+def test_a_copy_of_an_attrs_object_can_cache_its_hash(slots):
+    value = attrs.make_class("Key", ["name"], frozen=True, cache_hash=True, unsafe_hash=True, slots=slots)("a")
+    assert hash(value) == hash(take_snapshot(value)) == hash(restore(take_snapshot(value)))
+
+
 def test_a_copy_runs_no_code_of_pydantic_which_a_report_would_take_for_the_hosts():
     value = pydantic.create_model("Fresh", items=(list, []), size=(int, 0))(items=[1])
     files = set()
@@ -402,6 +423,7 @@ def test_a_value_that_cannot_be_copied_or_stored_names_the_remedy():
         {"$container": "collections:deque", "content": {"$dict": {}}},
         {"$container": "collections:deque", "content": {"$list": []}, "attributes": {"maxlen": "a"}},
         {"$container": "collections:defaultdict", "content": {"$dict": {}}, "default_factory": "exit"},
+        {"$url": f"{__name__}:Order", "text": "a"},
         {"$object": "subprocess:Popen", "fields": {}},
         {"$record": f"{__name__}:Cart", "fields": {"left": 1}},
     ],
