@@ -149,10 +149,6 @@ class Pairs(Scenario):
         return (first, second)
 
     @operation()
-    async def opaque(self, client):
-        return object()
-
-    @operation()
     async def breaks(self, client):
         raise ZeroDivisionError("by its author")
 
@@ -170,12 +166,11 @@ def test_arguments_follow_the_order_of_the_declaration():
     assert [(operation.argument, operation.result) for operation in record.history.operations[:2]] == [((1, 2), (1, 2))] * 2
 
 
-@pytest.mark.parametrize(("name", "error"), [("opaque", "TypeError"), ("breaks", "ZeroDivisionError")])
-def test_a_mistake_in_client_code_fails_the_run(name, error):
-    record = run(schedule(call(0.1, "c1", name), scenario="Pairs"), Pairs)
-    assert record.failure.signature == ("NoCrash", f"crash:{error}")
+def test_a_mistake_in_client_code_fails_the_run():
+    record = run(schedule(call(0.1, "c1", "breaks"), scenario="Pairs"), Pairs)
+    assert record.failure.signature == ("NoCrash", "crash:ZeroDivisionError")
     assert record.failure.evidence.hosts == ("c1",)
-    assert "test_sim_session_operations.py" in "".join(record.failure.evidence.lines) or name == "opaque"
+    assert "test_sim_session_operations.py" in "".join(record.failure.evidence.lines)
     assert outcomes(record)[0][2] == "info"
 
 

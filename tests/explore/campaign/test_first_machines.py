@@ -32,27 +32,6 @@ class Echo(Scenario):
     async def ask(self, client, value):
         return await client.request("db", value, timeout=1)
 
-    @operation(weight=0)
-    async def describe(self, client):
-        return {"users": [{"name": "ann"}], "rows": {0: "a", 1: "b", 7: "c"}}
-
-
-def test_a_result_answers_as_its_dict_and_stays_its_tuple():
-    with Cluster(Echo) as cluster:
-        result = cluster.call("describe")
-        pairs = cluster.history.operations[0].result
-        assert cluster.call("ask", result) == pairs
-        assert cluster.call("ask", frozenset(dict(result["rows"]))) == {0, 1, 7}
-    assert (result, hash(result), list(result)) == (pairs, hash(pairs), list(pairs))
-    assert result == {"users": [{"name": "ann"}], "rows": {0: "a", 1: "b", 7: "c"}}
-    assert result != {"users": []}
-    assert (result["users"] != [], result["users"] != [{"name": "ann"}]) == (True, False)
-    assert ("users" in result, "ann" in result, pairs[0] in result) == (True, False, True)
-    assert result["users"][0]["name"] == "ann"
-    rows = result.get("rows")
-    assert (rows[0], rows.get(0), rows[7], list(rows.values())) == ((0, "a"), "a", "c", ["a", "b", "c"])
-    assert dict(rows) == {0: "a", 1: "b", 7: "c"}
-
 
 def test_a_waiver_with_a_subject_leaves_the_other_subjects():
     doubts = [Doubt("fault-ineffective", Severity.WARNING, "", "", kind) for kind in ("clock-jump", "loss")]

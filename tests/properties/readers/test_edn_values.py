@@ -14,6 +14,7 @@ from hypothesis import strategies as st
 
 from killpoint.properties.readers import ReadError
 from killpoint.properties.readers.edn import BLOCK, EdnReader, Form, parse_values
+from killpoint.properties.values.snapshots import FrozenDict
 
 
 def elements(text: str | bytes) -> list[Form]:
@@ -172,7 +173,9 @@ def plain(value: object) -> object:
     if isinstance(value, edn_format.Keyword | edn_format.Symbol):
         return str(value).removeprefix(":")
     if isinstance(value, edn_format.ImmutableDict):
-        return tuple(sorted(((plain(key), plain(one)) for key, one in value.items()), key=repr))
+        entries = {plain(key): plain(one) for key, one in value.items()}
+        ranks = {key: (0, key) if type(key) is int else (1, repr(key)) for key in entries}
+        return FrozenDict({key: entries[key] for key in sorted(entries, key=ranks.get)})
     if isinstance(value, list | tuple | edn_format.ImmutableList):
         return tuple(plain(item) for item in value)
     return value
