@@ -11,7 +11,7 @@ does not allow.  So this plan follows one election behind a `bridge` partition, 
 
 1. The winner is cut off before the voter hears of its victory.
 2. The voter restarts, and the other candidate asks for its vote.  Clients write meanwhile.
-3. The first winner returns, and the next one is removed.  Clients read and write again.
+3. The next winner is removed, and the first one returns.  Clients read and write again.
 """
 
 from __future__ import annotations
@@ -80,18 +80,20 @@ def _share_voter(ctx: Context) -> list[Action]:
         return tuple(ctx.calls.fill_in(intent, random) for intent in intents)
 
     actions: list[Action] = [*draw_calls(_WARM_UP / 2, writes=True)] if start else []
-    actions.append(Inject(start, Partition(target=voter, shape="bridge", duration=round(2 * patience, 4))))
+    actions.append(Inject(start, Partition(target=voter, shape="bridge", duration=round(3 * patience, 4))))
     if start:
         actions.append(Inject(start, restart(ctx.leader)))
     won = Trigger(ctx.leader, "role", within=patience)
-    actions.append(Inject(start, Partition(target=ANY, duration=round(failover * random.uniform(1.0, 2.0), 4)), won))
-    writes = draw_calls(0.0, writes=True) + draw_calls(1.0, writes=True)
+    actions.append(Inject(start, Partition(target=ANY, duration=round(3 * patience, 4)), won))
+    writes = draw_calls(0.0, writes=True) + draw_calls(2.0, writes=True)
     actions.append(Inject(start, restart(voter), Trigger(ANY, "time", within=AT_ONCE, calls=writes)))
     later = draw_calls(0.0, writes=False) + draw_calls(1.0, writes=True) + draw_calls(2.0, writes=False)
-    delay = round(failover * random.uniform(2.0, 3.0), 4)
+    delay = round(failover * random.uniform(2.5, 5.0), 4)
     removal = vary_fault(random.choice(crashes), target=ANY, duration=round(2 * failover, 4))
-    actions.append(Inject(start, removal, Trigger(ctx.leader, "role", within=patience, delay=delay, calls=later)))
-    ctx.swarm.start, ctx.swarm.span = 0.0, start + 2 * patience
+    actions.append(Inject(start, removal, Trigger(ctx.leader, "role", within=patience, delay=delay, replaces=True, calls=later)))
+    # The calls of a trigger start only while another trigger waits.
+    actions.append(Inject(start, restart(voter), Trigger(ANY, "time", within=patience)))
+    ctx.swarm.start, ctx.swarm.span = 0.0, start + 3 * patience
     return sorted(actions, key=lambda action: action.at)
 
 

@@ -72,6 +72,17 @@ def _measure(nemesis: Nemesis) -> Callable[[Context], float]:
     return lambda ctx: ctx.calibration.measure_turn(nemesis.name) / ctx.calibration.ordinary_work
 
 
+def _can_contest_with_calls(ctx: Context) -> bool:
+    return ctx.has_calls and can_contest(ctx)
+
+
+def _estimate_first_contest(ctx: Context) -> float:
+    return _measure(contested_elections)(ctx) if ctx.earlier < _FIRST_CONTESTS else 0.0
+
+
+_FIRST_CONTESTS = 8
+"""The contested elections that a system with operations gets early.  Their plan varies little, so later ones add little."""
+
 SHARES = (
     Share(single_faults, 30, lambda ctx: ctx.kinds, estimate_case, is_list=True),
     Share(hand_overs, 80, lambda ctx: _can_direct(ctx) and is_protocol(ctx.scenario), _estimate_directed, floor=1 / 2),
@@ -86,12 +97,13 @@ SHARES = (
     Share(late_writes, 2, lambda ctx: ctx.has_calls and can_hold_back(ctx)),
     Share(targeted, 5, cost=lambda _: 0.5),
     Share(leader_churn, 10, cost=lambda _: 0.5),
-    Share(contested_elections, 15, lambda ctx: ctx.has_calls and can_contest(ctx), lambda _: 0.5),
+    Share(contested_elections, 5, _can_contest_with_calls, _measure(contested_elections)),
     Share(bridge_restart, 3, lambda ctx: not is_protocol(ctx.scenario) and can_bridge(ctx)),
     Share(poisson, 6),
     Share(overlaps, 1 / 5, can_overlap, estimate_overlaps, tier=1),
     Share(bridge_restart, 1 / 5, lambda ctx: is_protocol(ctx.scenario) and can_bridge(ctx), _measure(bridge_restart), tier=2),
     Share(quorum_contention, 1 / 5, _can_thin_quorums, _measure(quorum_contention), tier=2),
+    Share(contested_elections, 1 / 5, _can_contest_with_calls, _estimate_first_contest, is_list=True, tier=2),
     Share(contested_elections, 1 / 2, lambda ctx: not ctx.has_calls and can_contest(ctx), _measure(contested_elections), tier=3),
     Share(forks, 1 / 2, can_fork, tier=4),
 )
