@@ -43,6 +43,9 @@ _MOST_REMEMBERED = 16
 _open_fields: dict[type, tuple[str, ...] | None] = {}
 """For each type, the fields whose values must be checked.  None marks a type that always needs a snapshot."""
 
+_extensible: set[type] = set()
+"""The frozen records whose `__post_init__` can add attributes, which may be mutable."""
+
 _remembered: dict[bytes, tuple[bytes, tuple[object, ...]]] = {}
 """Long tuples that have passed, each after the addresses of its items, by the address of its first item.
 
@@ -64,7 +67,7 @@ def is_ordinary(value: Any) -> bool:
     if kind in SCALARS:
         return True
     fields = _get_open_fields(kind)
-    if fields is None:
+    if fields is None or (kind in _extensible and vars(value).keys() - fields):
         return False
     for name in fields:
         item = getattr(value, name)
@@ -131,7 +134,7 @@ def _check_alike(kind: type, values: Sequence[Any], seen: set[type]) -> bool:
             return all(_check_level(tuple(value), seen) for value in values)
         return _check_level(gc.get_referents(*values), seen)
     fields = _get_open_fields(kind)
-    if fields is None:
+    if fields is None or (kind in _extensible and any(vars(value).keys() - fields for value in values)):
         return False
     return all(_check_level(list(map(attrgetter(name), values)), seen) for name in fields)
 
@@ -150,5 +153,6 @@ def _fields_to_check(kind: type) -> tuple[str, ...] | None:
         return ()
     if not is_frozen_record(kind):
         return None
-    may_add_attributes = hasattr(kind, "__post_init__") and kind.__dictoffset__ != 0
-    return None if may_add_attributes else list_fields(kind)
+    if hasattr(kind, "__post_init__") and kind.__dictoffset__ != 0:
+        _extensible.add(kind)
+    return list_fields(kind)

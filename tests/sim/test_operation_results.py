@@ -104,6 +104,11 @@ def test_a_result_is_copied_and_a_named_tuple_keeps_its_fields():
     assert frozen.value == (1,)
 
 
+def test_a_dict_as_an_argument_has_the_digest_of_its_pairs_which_earlier_passed_in_stored_runs():
+    one, other = (run_calls([("read", argument, None)]).digest for argument in ({"b": [1], "a": 2}, (("a", 2), ("b", (1,)))))
+    assert one == other
+
+
 def test_a_numeric_key_that_json_has_turned_into_a_string_is_not_a_violation():
     history = run_calls([("send", (7, "a"), 0), ("poll", None, {"7": [[0, "a"]]})]).history
     assert check_events(p.KafkaLog(), history).status == "valid"

@@ -80,7 +80,17 @@ GOOD = [
     FrozenStruct((1, 2)),
     OddlyAnnotated(1),
 ]
-MUTABLE = [[], {}, {1}, bytearray(b"x"), (1, [2]), (Frozen(1, [1]),), Frozen([1]), Mutable(1), Point(1, []), MutableStruct(1)]
+
+
+@dataclasses.dataclass(frozen=True)
+class Indexed:
+    number: int
+
+    def __post_init__(self):
+        object.__setattr__(self, "index", [self.number])
+
+
+MUTABLE = [Indexed(1), [], {}, {1}, bytearray(b"x"), (1, [2]), (Frozen(1, [1]),), Frozen([1]), Mutable(1), Point(1, []), MutableStruct(1)]
 UNFIT = [object(), lambda: None, iter(()), {"a": [memoryview(b"")]}, Frozen(1, Mutable(print))]
 FORMLESS = [2**64, -(2**63) - 1, "\ud800", 1j, Frozen(2**70), frozenset({2**64})]
 
