@@ -16,7 +16,7 @@ from .bursts import bursts
 from .contested_elections import can_contest, contested_elections
 from .context import Context
 from .director.nemesis import hand_overs
-from .double_crash import can_crash_twice, double_crash
+from .double_crash import CRASHES, can_crash_twice, double_crash
 from .fault_pairs import fault_pairs
 from .forks import can_fork, forks
 from .key_theft import key_theft
@@ -76,11 +76,11 @@ def _can_contest_with_calls(ctx: Context) -> bool:
     return ctx.has_calls and can_contest(ctx)
 
 
-def _estimate_first_contest(ctx: Context) -> float:
-    return _measure(contested_elections)(ctx) if ctx.earlier < _FIRST_CONTESTS else 0.0
+def _estimate_early_contest(ctx: Context) -> float:
+    return _measure(contested_elections)(ctx) if ctx.earlier < _EARLY_CONTESTS else 0.0
 
 
-_FIRST_CONTESTS = 8
+_EARLY_CONTESTS = 8
 """The contested elections that a system with operations gets early.  Their plan varies little, so later ones add little."""
 
 SHARES = (
@@ -103,7 +103,7 @@ SHARES = (
     Share(overlaps, 1 / 5, can_overlap, estimate_overlaps, tier=1),
     Share(bridge_restart, 1 / 5, lambda ctx: is_protocol(ctx.scenario) and can_bridge(ctx), _measure(bridge_restart), tier=2),
     Share(quorum_contention, 1 / 5, _can_thin_quorums, _measure(quorum_contention), tier=2),
-    Share(contested_elections, 1 / 5, _can_contest_with_calls, _estimate_first_contest, is_list=True, tier=2),
+    Share(contested_elections, 1 / 5, _can_contest_with_calls, _estimate_early_contest, is_list=True, tier=2),
     Share(contested_elections, 1 / 2, lambda ctx: not ctx.has_calls and can_contest(ctx), _measure(contested_elections), tier=3),
     Share(forks, 1 / 2, can_fork, tier=4),
 )
@@ -139,6 +139,8 @@ _FIRST_LASTING, _FIRST_UNSYNCED, _FIRST_OVERLAPS = (6, 10, 14, 22, 30), (12, 28,
 """The numbers that are reserved for `lasting-fault`, `unsynced-writes` and `overlaps`."""
 _FIRST_FORKS = (7, 9, 11, 13, 15, 17, 21, 23, 25, 29, 31)
 """The numbers that are reserved for `forks`.  They are odd, because the first single faults take the even ones."""
+_FIRST_CONTESTS = (16, 19, 23, 27)
+"""The numbers that are reserved for `contested-elections` on replicated apps, whose search may end soon after them."""
 _MOST_FIRST_CASES = 12
 """The most single faults that begin a search."""
 
@@ -153,6 +155,7 @@ def reserve_numbers(scenario: type[Scenario], names: Collection[str]) -> dict[in
         (LONG, (UNMEASURED,)),  # shallow bugs show before it, in runs that shrink faster
         (single_faults.name, first_cases),
         (overlaps.name, _FIRST_OVERLAPS if len(scenario.client_names()) > 1 and scenario._kp_draws_calls() else ()),
+        (contested_elections.name, _FIRST_CONTESTS if _may_contest_early(scenario) else ()),
         (DIRECTED, [number for number in range(UNMEASURED) if is_directed(scenario, number)]),
         (single_faults.name, later_cases),
     )
@@ -161,6 +164,14 @@ def reserve_numbers(scenario: type[Scenario], names: Collection[str]) -> dict[in
         if name in names:
             reserved.update(dict.fromkeys(numbers, name))
     return reserved
+
+
+def _may_contest_early(scenario: type[Scenario]) -> bool:
+    """Return True for apps with operations that seem to suit contested elections.  Only a calibration could show their failover."""
+    kinds = set(scenario.faults.names())
+    if "partition" not in kinds or kinds.isdisjoint(CRASHES):
+        return False
+    return bool(scenario.roles) and len(scenario.hosts) > 2 and scenario._kp_draws_calls() and is_expensive(scenario)
 
 
 def _claim_single_faults(scenario: type[Scenario]) -> tuple[Sequence[int], Sequence[int]]:
