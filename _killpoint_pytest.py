@@ -125,7 +125,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
     add = parser.getgroup("killpoint-advanced", "advanced options of Killpoint", after="killpoint").addoption
     add("--killpoint-require-sometimes", action="store_true", help="fail a test if one of its host.sometimes conditions never holds")
-    add("--killpoint-fail-on-unknown", action="store_true", help="fail a test if a property could not be decided in some run")
+    add("--killpoint-fail-on-unknown", action="store_true", help="fail a test with an unknown verdict, even if its scenario waives that")
     add("--killpoint-determinism", type=int, default=0, metavar="N", help="also check that N schedules run alike in two processes")
     add("--killpoint-nemesis", metavar="NAMES", help="draw schedules with these nemeses only, separated by commas")
     add("--killpoint-corpus", type=Path, metavar="DIR", help=f"folder of schedules to replay first (default: {_CORPUS})")

@@ -105,7 +105,7 @@ class MachineWorld(KernelWorld, Protocol):
     def wake(self, machine: Machine, deadline: float) -> None: ...  # noqa: D102
     def retire(self, machine: Machine, engine: Engine) -> None: ...  # noqa: D102
     def exit_now(self, machine: Machine, why: str, status: int | None = None) -> None: ...  # noqa: D102
-    def fail_now(self, machine: Machine, crash: Crash) -> None: ...  # noqa: D102
+    def fail_now(self, machine: Machine, crash: Crash, matches: Callable[[Any], bool]) -> None: ...  # noqa: D102
     def crash_now(self, machine: Machine, error: str, message: str, where: str, lines: Sequence[str]) -> None: ...  # noqa: D102
 
 
@@ -151,7 +151,7 @@ class Machine:
         self.disk_troubles = ActiveDiskEffects()
         self.lost_durable_data = False  # whether a fault has destroyed data that was, or seemed, durable
         self.is_forked = False  # whether it is a twin, or has had a twin or a rollback
-        self.may_stand_down = False  # whether its program can have noticed a twin or an old disk, and so is right to stop
+        self.is_forked = False  # whether its program can have noticed a twin or an old disk
         self.original: Machine | None = None
         """The machine of which this one is, or was, the twin."""
         self.cloned_pid: int | None = None

@@ -110,6 +110,8 @@ class Statistics(msgspec.Struct, frozen=True):
     """The hosts among `servers` that got no request."""
     shared_state: tuple[str, ...] = ()
     """The attributes of shared modules that the scenario's runs in this process have changed.  Only some runs look for more."""
+    own_shared_state: tuple[str, ...] = ()
+    """The part of those that is in the user's own modules."""
     key_use: KeyUse = KeyUse()
     unreadable: str = ""
     """The failed read of an acknowledged key that could not be read after recovery, while other keys could."""

@@ -58,7 +58,7 @@ from .disk import DiskImage
 from .engines.engine import Engine, LivelockError
 from .engines.error_log import ErrorLog
 from .engines.finalizers import FinalizerTracker
-from .engines.host_errors import Crash, HostInterrupt, is_restartable, unwrap_group
+from .engines.host_errors import Crash, HostInterrupt, is_caused_by, is_restartable, unwrap_group
 from .engines.spins import describe_busy_loops
 from .engines.supervisor import Supervisor
 from .engines.watchdog import NeverYieldsError, watchdog
@@ -577,10 +577,10 @@ class World:
         else:
             self.fail_now(machine, Crash("Exit", why, "", ()))
 
-    def fail_now(self, machine: Machine, crash: Crash) -> None:
-        """Stop a host like `crash_now`, for a failure that its restart policy may cover."""
+    def fail_now(self, machine: Machine, crash: Crash, matches: Callable[[Any], bool] = lambda _kinds: False) -> None:
+        """Stop a host like `crash_now`, for a failure that its restart policy may cover.  See `Supervisor.record_failure`."""
         if machine.alive:
-            self.supervisor.record_failure(machine, crash)
+            self.supervisor.record_failure(machine, matches, crash)
             self._stop(machine)
 
     def crash_now(self, machine: Machine, error: str, message: str, where: str, lines: Sequence[str]) -> None:
@@ -652,7 +652,7 @@ class World:
         """Start a twin with the current program of its original, and with a copy of its disk."""
         original = twin.identity
         twin.role = TWIN
-        twin.may_stand_down = original.may_stand_down = True
+        twin.is_forked = original.is_forked = True
         twin.disk, twin.installed = disk, original.installed
         twin.install(original.program, original.version)
         self.event_log.incident("twin", original.name, self.strike_index, twin=twin.name)
@@ -780,7 +780,8 @@ class World:
             # The exception of another thread would not end a real process, so nothing would restart it.
             in_thread = isinstance(machine.engine, ThreadEngine) and machine.engine.has_failed_thread
             if is_restartable(error) and not in_thread:
-                self.errors.report(machine, error, record=partial(self.supervisor.record_failure, machine))
+                matches = partial(is_caused_by, unwrap_group(error))
+                self.errors.report(machine, error, record=partial(self.supervisor.record_failure, machine, matches))
             else:
                 self.errors.report(machine, error)
         self._stop(machine)

@@ -20,7 +20,8 @@ from benchmarks.support.optional import INCOMPLETE, can_run
 from killpoint.explore.campaign import search
 from killpoint.explore.catalog import find_scenario
 from killpoint.sim.record import Record
-from killpoint.sim.recovery.hangs import HangCheck
+from killpoint.sim.recovery import judge
+from killpoint.sim.recovery.case import Case
 
 PROTOCOLS = sorted((ROOT / "benchmarks" / "systems" / "protocols").glob("*.py"))
 SCENARIOS = ["civictrust", "statehouse", "shardex", *(f"{path}:SCENARIO" for path in PROTOCOLS)]
@@ -42,16 +43,16 @@ def measure(table: Table, reference: str, schedules: int) -> bool:
 
         return call
 
-    def check_recovery(check: HangCheck, tear_down: Callable[[], None]) -> object:
-        return timed_check(check, time_calls("teardown", tear_down))  # every run is torn down, with or without the check
+    def check_recovery(case: Case, tear_down: Callable[[], None]) -> object:
+        return timed_check(case, time_calls("teardown", tear_down))  # every run is torn down, with or without the check
 
     def count_alarms(_number: int, record: Record) -> None:
         alarms.update(doubt.code for doubt in record.doubts)
         alarms["failure"] += record.failure is not None
 
-    timed_check = time_calls("check", HangCheck.check_recovery)
-    timed_parts = {name: time_calls("check", getattr(HangCheck, name)) for name in ("__init__", "check_silence")}
-    with patch.multiple(HangCheck, check_recovery=check_recovery, **timed_parts):
+    timed_check = time_calls("check", judge.check_recovery)
+    timed_parts = {name: time_calls("check", getattr(judge, name)) for name in ("open_case", "check_silence")}
+    with patch.multiple(judge, check_recovery=check_recovery, **timed_parts):
         time_calls("search", search)(scenario, seed=1, examples=schedules, each=count_alarms)
     share = (seconds["check"] - seconds["teardown"]) / seconds["search"]
     listed = ", ".join(f"{code} in {runs}" for code, runs in alarms.items() if runs)

@@ -135,7 +135,7 @@ def _format_report(report: FailureReport, folder: Path | None, scenario: type[Sc
         lines += ["", f"Schedule {conditions}:", *run_lines(record), "", *verdict_summary_lines(record), *report.lines(None, verbose=True)]
     doubts = list(record.doubts)
     if report.shared_cause is None:
-        doubts += find_shared_state_doubts(counts.shared_state)
+        doubts += find_shared_state_doubts(counts.shared_state, counts.own_shared_state)
     lines += [format_doubt(doubt) for doubt in doubts if not doubt.is_waived(list_waived(scenario.waive))]
     if folder is not None:
         quoted = shlex.quote(str(folder / SCHEDULE))

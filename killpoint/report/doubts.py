@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Collection, Iterable
 
 from ..sim.base.doubts import Doubt, Severity
@@ -12,6 +13,8 @@ __all__ = ["advise_waiver", "describe_waived", "format_doubt", "list_codes", "li
 
 _LONGEST = 1000
 """The most characters of one doubt.  Its message may quote a program's error, and JSON has all of it."""
+
+_BY_SUBJECT = ("operation-never-ok", "write-never-ok", "fault-never-injected", "fault-over-budget", "host-exited", "rule-never-ran")
 
 
 def format_doubt(doubt: Doubt) -> str:
@@ -31,8 +34,17 @@ def list_codes(doubts: Iterable[Doubt]) -> list[str]:
 
 def advise_waiver(doubts: Iterable[Doubt], place: str = "scenario") -> str:
     """Return the sentence that shows how to accept these doubts, or "".  No user intends a suspected failure."""
-    codes = [code for code in list_codes(doubts) if code != "suspected"]
-    return f"If this is intended, give the {place} `waive={json.dumps(codes)}`." if codes else ""
+    codes = dict.fromkeys(_name_waiver(doubt) for doubt in doubts if doubt.code != "suspected")
+    line = json.dumps(list(codes))
+    if place == "marker":
+        return f"If this is intended, give the marker `waive={line}`." if codes else ""
+    return f"If this is intended, add `waive = {line}` to the {place}." if codes else ""
+
+
+def _name_waiver(doubt: Doubt) -> str:
+    """Return the narrowest entry of `waive` that accepts a doubt, so that it hides no other."""
+    is_name = re.fullmatch(r"[\w.-]+", doubt.subject) is not None
+    return f"{doubt.code}:{doubt.subject}" if is_name and doubt.code in _BY_SUBJECT else doubt.code
 
 
 def describe_waived(doubts: Collection[Doubt]) -> str:
@@ -42,4 +54,4 @@ def describe_waived(doubts: Collection[Doubt]) -> str:
 
 def make_stale_doubt(message: str) -> Doubt:
     """Return the doubt about a saved schedule that passes, but no longer tests its failure."""
-    return Doubt("stale-schedule", Severity.WARNING, message, "Replace or delete the file.")
+    return Doubt("stale-schedule", Severity.UNKNOWN, message, "Replace or delete the file.")

@@ -18,7 +18,7 @@ from ..sim.base.doubts import Doubt
 from ..sim.scenario import Scenario
 from .errors import NeverHeldError, NothingSucceededError, UndecidedError, UntestedError
 
-__all__ = ["UNDECIDED", "list_failing", "make_doubt_error", "note_doubts", "open_suspicions", "save_doubts"]
+__all__ = ["UNDECIDED", "list_failing", "list_undecided", "make_doubt_error", "note_doubts", "open_suspicions", "save_doubts"]
 
 UNDECIDED = ("undecided", "never-decided", "failed-after-refusal")
 """The codes of `unknown` verdicts."""
@@ -28,15 +28,6 @@ _ERRORS: dict[str, type[AssertionError]] = {
     "condition-never-held": NeverHeldError,
     **dict.fromkeys(UNDECIDED, UndecidedError),
 }
-
-_PROPERTIES = {
-    "shared-state": "shared",
-    "stale-schedule": "stale",
-    "passes-unchanged": "stale",
-    **dict.fromkeys(UNDECIDED, "unknown"),
-    **dict.fromkeys(("not-preempted", "process-host", "uvloop-replaced"), "threads"),
-}
-"""The released JUnit properties that hold the text of a doubt.  For all other codes it is `vacuous`."""
 
 
 def save_doubts(options: ExploreOptions, tally: Tally, name: str, owner: str, *, needs_test: bool = False) -> None:
@@ -65,20 +56,22 @@ def note_doubts(options: ExploreOptions, doubts: Sequence[Doubt]) -> None:
         fields = msgspec.to_builtins(doubt)
         if fields not in known:
             known.append(fields)
-        options.add_note(_PROPERTIES.get(doubt.code, "vacuous"), doubt.text)
+        if doubt.code in ("stale-schedule", "passes-unchanged"):  # the replay of only such a file is skipped
+            options.add_note("stale", doubt.text)
     options.notes["doubts"] = json.dumps(known)
 
 
-def list_failing(
-    doubts: Iterable[Doubt], options: ExploreOptions, *, fail_on_unknown: bool = False, require_sometimes: bool = False
-) -> list[Doubt]:
-    """Return the doubts that fail a test.  The keywords are the attributes of a machine."""
-    demanded = []
-    if fail_on_unknown or options.fail_on_unknown:
-        demanded.append("undecided")
-    if require_sometimes or options.require_sometimes:
-        demanded.append("condition-never-held")
+def list_failing(doubts: Iterable[Doubt], options: ExploreOptions, *, require_sometimes: bool = False) -> list[Doubt]:
+    """Return the doubts that fail a test.  The keyword is the attribute of a machine."""
+    demanded = ["condition-never-held"] if require_sometimes or options.require_sometimes else []
     return decide((), doubts, strict=options.strict, demanded=demanded).blocking
+
+
+def list_undecided(tally: Tally, options: ExploreOptions, *, fail_on_unknown: bool = False) -> list[Doubt]:
+    """Return the waived doubts about `unknown` verdicts, if the test must fail on them all the same."""
+    if not fail_on_unknown and not options.fail_on_unknown:
+        return []
+    return [doubt for doubt in tally.waived if doubt.code in UNDECIDED]
 
 
 def make_doubt_error(failing: Sequence[Doubt], details: Iterable[str] = (), *, place: str = "scenario") -> AssertionError:

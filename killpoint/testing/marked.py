@@ -49,8 +49,8 @@ from ..sim.processes import prepare_process_hosts
 from ..sim.record import Handling, Record
 from ..sim.schedule import Noise, Schedule
 from ..sim.session import Session, run
-from .doubts import list_failing, make_doubt_error, note_doubts, open_suspicions, save_doubts
-from .errors import NotDeterministicError, PropertyFailedError, warn_without_failing
+from .doubts import list_failing, list_undecided, make_doubt_error, note_doubts, open_suspicions, save_doubts
+from .errors import NotDeterministicError, PropertyFailedError
 from .guard_warnings import warn_about_guards
 from .host_warnings import repeat_warnings
 from .late_changes import LateChanges
@@ -225,8 +225,6 @@ class MarkedSearch:
         self._concurrent = record.statistics.conditions.get(CONCURRENT, True)
         if self._leaks:
             self._reporter.notes.append(f"The test {self._describe_leaks()}")
-        if self._leaks and self._explicit and "shared-state" not in self._tally.waive:
-            warn_without_failing(f"{self._scenario.label()} {self._describe_leaks()}")
         return None
 
     def _run_and_find_leaks(self, schedule: Schedule) -> Record:
@@ -436,16 +434,17 @@ class MarkedSearch:
         tally.conditions.clear()  # they are the marker's own, and the gaps describe them
         tally.given_doubts += self._gaps.list_doubts()
         tally.given_doubts += find_guard_doubts(self._scenario)
+        severity = Severity.UNKNOWN if self._explicit else Severity.WARNING  # a test without the marker has no `waive`
         if self._undone:
             message = f"A run failed only because threads that outlived earlier runs had changed {_name_paths(self._undone)}."
-            tally.given_doubts.append(Doubt("shared-state", Severity.WARNING, f"{message}  Killpoint undid that.", _LATE_REMEDY))
+            tally.given_doubts.append(Doubt("shared-state", severity, f"{message}  Killpoint undid that.", _LATE_REMEDY))
         if self._leaks:
-            tally.given_doubts.append(Doubt("shared-state", Severity.WARNING, f"It {self._describe_changes()}", _LEAK_REMEDY))
+            tally.given_doubts.append(Doubt("shared-state", severity, f"It {self._describe_changes()}", _LEAK_REMEDY))
         save_doubts(options, tally, self._reporter.name, self._scenario.reference)
         note_doubts(options, tally.doubts)
         if tally.waived:
             options.notes["waived"] = describe_waived(tally.waived)
-        if failing := list_failing(tally.doubts, options):
+        if failing := list_failing(tally.doubts, options) + list_undecided(tally, options):
             raise make_doubt_error(failing, place="marker")
 
     def _check_determinism(self) -> None:

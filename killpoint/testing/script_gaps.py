@@ -7,7 +7,7 @@ from collections.abc import Collection
 
 import msgspec
 
-from ..explore.campaign.coverage import owe_checks
+from ..explore.campaign.coverage import make_empty_tally, owe_checks
 from ..explore.campaign.preflight import find_declaration_doubts
 from ..explore.support.options import ExploreOptions
 from ..report.campaigns.doubts import OF_ONE_RUN, find_unmet_needs
@@ -20,7 +20,7 @@ from ..sim.record import Record
 from ..sim.recording import property_name
 from ..sim.scenario import Scenario
 from ..sim.schedule import QUORUM_SAFE
-from .doubts import UNDECIDED, list_failing, make_doubt_error, note_doubts
+from .doubts import UNDECIDED, list_failing, list_undecided, make_doubt_error, note_doubts
 from .errors import KillpointWarning
 from .observed_names import check_sought_names
 
@@ -28,8 +28,11 @@ __all__ = ["note_undecided", "report_script_doubts"]
 
 __tracebackhide__ = True  # pytest shows the user's frames only
 
-_EXPECTED = ("not-judged", "excused-stall", "guessed-intent")
+_EXPECTED = ("not-judged", "excused-stall")
 """The codes whose advice gives no `KillpointWarning`, because a correct script under `-W error` must pass."""
+
+_OF_A_SCRIPT = ("ignored-setting", "guard-off", "not-judged", "host-exited", "shared-state", "unreadable-key", "theft-not-judged")
+"""The further codes that do not depend on how much a script has tried."""
 
 _SHOWN = 3
 """The most properties whose needs are spelt out.  A large scenario has many that one script does not touch."""
@@ -46,17 +49,17 @@ def report_script_doubts(record: Record, scenario: type[Scenario], options: Expl
     `sought` holds the names that the script has passed to `find`.
 
     Raises:
-        AssertionError: A doubt voids a check, or the test is strict.
+        AssertionError: Something broke, a check is void, or the test is strict.
     """
     tally = _count(record, scenario)
     doubts = _select(tally)
     if "name-never-reported" not in tally.waive:
         doubts += check_sought_names(sought, tally.observed, scenario)
-    if failing := list_failing(doubts, options):
+    if failing := list_failing(doubts, options) + list_undecided(tally, options):
         raise make_doubt_error(failing)
     if options.clusters is None:
         doubts = [doubt for doubt in doubts if doubt.code not in _EXPECTED or doubt.severity is not Severity.ADVICE]
-        if lines := [format_doubt(doubt) for doubt in doubts if doubt.code not in UNDECIDED and doubt.severity is not Severity.NOTE]:
+        if lines := [format_doubt(doubt) for doubt in doubts if doubt.severity is not Severity.NOTE]:
             warnings.warn("\n".join(lines), KillpointWarning, stacklevel=4)
         return
     note_doubts(options, doubts)
@@ -67,7 +70,7 @@ def report_script_doubts(record: Record, scenario: type[Scenario], options: Expl
 
 def _count(record: Record, scenario: type[Scenario]) -> Tally:
     tally = Tally(waive=list_waived(scenario.waive), given_doubts=list(find_declaration_doubts(scenario)))
-    tally.expect(functions=scenario.operations())
+    tally.expect(functions=scenario.operations(), hosts=make_empty_tally(scenario, None).absent)
     tally.add(record)
     owe_checks(tally.checks, scenario, [strike.fault for strike in record.strikes if strike.struck and strike.effective])
     if record.schedule.budget != QUORUM_SAFE:
@@ -82,7 +85,7 @@ def _select(tally: Tally) -> list[Doubt]:
     for doubt in tally.doubts:
         if doubt.code == "host-unreached":  # the script may have kept the listener down
             doubts.append(msgspec.structs.replace(doubt, severity=Severity.WARNING))
-        elif doubt.code in ("ignored-setting", "guard-off", "not-judged", *OF_ONE_RUN, *UNDECIDED, *tally.run_doubts):
+        elif doubt.code in (*_OF_A_SCRIPT, *OF_ONE_RUN, *UNDECIDED, *tally.run_doubts):
             doubts.append(doubt)
     if "need-unmet" not in tally.waive:
         unmet = list(find_unmet_needs(tally))

@@ -1,7 +1,7 @@
-"""Doubts: the reasons why a pass may mean less than it seems to.
+"""Doubts: the reasons why a test without a violation may still not pass, or may mean less than it seems to.
 
-A doubt is not a violation.  It names something that was not checked, or was checked under an assumption.  Runs and searches report all of
-them with this one type, so that a grave doubt does not look like a harmless one.
+One rule gives a doubt its severity.  If something broke, or a declared check never happened, the doubt is `unknown`, and the test fails.
+If the search could only have been wider, the test passes.  A short search that misses something by chance is of the second kind.
 """
 
 from __future__ import annotations
@@ -49,9 +49,9 @@ class Severity(StrEnum):
     """The effect of a doubt on the verdict of a search, gravest first."""
 
     UNKNOWN = "unknown"
-    """The doubt voids a check, so the search is `unknown`."""
+    """Something broke, or a declared check never happened.  The test fails."""
     WARNING = "warning"
-    """The doubt weakens a check.  Only a strict search fails."""
+    """The search could have been wider.  Only a strict search fails."""
     NOTE = "note"
     """The doubt names a limit that the user has chosen or cannot change.  Only a strict search fails."""
     ADVICE = "advice"

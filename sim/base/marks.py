@@ -34,6 +34,7 @@ class Mark(msgspec.Struct, frozen=True, omit_defaults=True):
             the same cause.  The summary names the check either way.
         warn_after: The number of such runs from which that doubt is a warning.  Before, or with None, it is advice.
         is_excuse: Whether calls went unanswered for an accepted reason.  A search saves the first such run.
+        is_unanswered: Whether that reason is that they get no answer without faults either.  Then something is broken, and the test fails.
     """
 
     status: Status
@@ -42,6 +43,7 @@ class Mark(msgspec.Struct, frozen=True, omit_defaults=True):
     code: str = ""
     warn_after: int | None = None
     is_excuse: bool = False
+    is_unanswered: bool = False
 
 
 HELD = Mark(Status.VALID)
@@ -56,10 +58,12 @@ def skip(reason: str, remedy: str = "", *, code: str = "not-judged", warn_after:
     return Mark(Status.UNKNOWN, reason, remedy, code, warn_after if code else None)
 
 
-def excuse(reason: str, remedy: str = "", *, has_held: bool = False, warn_after: int | None = BY_CHANCE) -> Mark:
+def excuse(
+    reason: str, remedy: str = "", *, has_held: bool = False, warn_after: int | None = BY_CHANCE, is_unanswered: bool = False
+) -> Mark:
     """Return the mark of an excused stall.  `has_held` means that the other calls have shown the recovery."""
     status = Status.VALID if has_held else Status.UNKNOWN
-    return Mark(status, reason, remedy, "not-judged", warn_after, is_excuse=True)
+    return Mark(status, reason, remedy, "" if is_unanswered else "not-judged", warn_after, is_excuse=True, is_unanswered=is_unanswered)
 
 
 def make_mark(finding: Finding) -> Mark:

@@ -86,8 +86,12 @@ class ErrorLog:
         self._on_warning(warning)
 
     def close(self) -> None:
-        """Ignore all further exceptions, refusals and crashes."""
+        """Ignore all further refusals, crashes and exceptions, except failed assertions."""
         self.is_closed = True
+
+    def reopen(self) -> None:
+        """Undo `close`, because an exception has to fail the run."""
+        self.is_closed = False
 
     def count(self, handling: Handling, error: BaseException, where: str = "") -> None:
         """Count an exception at `where`, or else at the line that raised it."""
@@ -157,8 +161,9 @@ class ErrorLog:
         if FOREIGN in vars(error):
             machine.world.drive.abort(error)
             return
-        if self.is_closed:
+        if self.is_closed and not isinstance(error, AssertionError):
             return
+        self.reopen()
         crash = describe_crash(error, remark)
         if place := _find_simulator_bug(error):
             called = f", called from {crash.where}" if crash.where != place else ""

@@ -87,6 +87,12 @@ def is_among(error: BaseException, kinds: Collection[type[BaseException] | str])
     return any(base in kinds or base.__name__ in kinds for base in bases)
 
 
+def is_caused_by(error: BaseException, kinds: Collection[type[BaseException] | str]) -> bool:
+    """Return True if an exception has one of the types, or wraps one that has, as urllib's `URLError` wraps a refused connection."""
+    wrapped = (error.__cause__, *vars(BaseException)["args"].__get__(error))
+    return any(is_among(each, kinds) for each in (error, *wrapped) if isinstance(each, BaseException))
+
+
 def list_attempts(message: str) -> list[OSError]:
     """Return the failed connection attempts that asyncio has merged into one `OSError`.  Only its message has their errno values."""
     if not message.startswith("Multiple exceptions: "):

@@ -3,8 +3,10 @@
 A failure that a policy covers is an `exit` incident with an `error`, so `NoCrash` ignores it.  A start is **disturbed** if any fault was
 active while it ran.  Only undisturbed starts count towards a crash loop.  A lasting loop still shows, as the recovery phase has no faults.
 
-A host that has a twin or an old disk may notice that at any later time, and is right to stop then.  So its failures are exits too.
-An exception there may be a refusal to run or a bug, and only the user can tell, so it is a doubt.
+A policy does not cover an exception before the first fault of a run, because nothing but a bug explains it.  `tolerated_errors` does.
+
+A host that has a twin or an old disk may notice that at any later time, and stop.  That may be right or a bug, and only the user can tell.
+So its failures are exits, with a doubt unless `tolerated_errors` names them.
 """
 
 from __future__ import annotations
@@ -22,7 +24,7 @@ from ..recording.event_log import EventLog
 from ..recording.last_output import list_last_output
 from ..recording.outcomes import Handling
 from .error_log import ErrorLog
-from .host_errors import Crash
+from .host_errors import NETWORK_ERRORS, Crash, is_among
 
 __all__ = ["Supervisor"]
 
@@ -35,12 +37,12 @@ _LOOP = 8
 # These are names, because the exceptions of a process host arrive as text.
 _TYPOS = ("NameError", "SyntaxError", "IndentationError", "TabError", "ImportError", "ModuleNotFoundError")
 """The exceptions that mean a mistake in the code, whatever came before."""
-_LIKELY_TYPOS = ("AttributeError", "TypeError", "UnboundLocalError", "KeyError", "IndexError")
-"""The exceptions that mean such a mistake unless a fault can explain them."""
 _EXITS = ("Exit", "SystemExit")
 
-_NOT_COVERED = "A restart policy does not cover a mistake in the code.  If the exception is intended, name it in `tolerated_errors`."
+_NOT_COVERED = "No fault explains this exception, so the restart policy does not cover it."
 _PROPOSAL = 'This followed a fault of another host or the network.  If production restarts the app, use app(..., restart="on-failure").'
+
+_Matcher = Callable[[Collection[type[BaseException] | str]], bool]
 
 
 class _Host(Protocol):
@@ -48,7 +50,7 @@ class _Host(Protocol):
     role: str
     incarnation: int
     paused: bool
-    may_stand_down: bool
+    is_forked: bool
     stopping: Callable[[], None] | None
 
     @property
@@ -149,11 +151,14 @@ class Supervisor:
         if service.policy.on_success and machine.stopping is None:
             self._schedule_restart(machine, service, index)
 
-    def record_failure(self, machine: _Host, crash: Crash) -> None:
-        """Record a failure that ends a process: as an exit if its policy covers it, or else as a crash.  The caller stops the host."""
+    def record_failure(self, machine: _Host, matches: _Matcher, crash: Crash) -> None:
+        """Record a failure that ends a process: as an exit if its policy covers it, or else as a crash.  The caller stops the host.
+
+        `matches` returns True if the exception has one of some types.
+        """
         world, service = self._world, self._find(machine)
-        if machine.may_stand_down and crash.error not in _TYPOS:
-            self._record_stand_down(machine, service, crash)
+        if machine.is_forked and crash.error not in _TYPOS:
+            self._record_stand_down(machine, service, crash, matches)
             return
         if service is None:
             world.crash(machine, *crash)
@@ -165,8 +170,9 @@ class Supervisor:
             world.crash(machine, *crash, advice=f'The app has used all restarts of restart="on-failure:{service.policy.limit}".')
             return
         service.lifetime = round(world.now - service.started, 6)  # a sleep of exactly 10 s must not fall short
-        if self._is_typo(service, crash):
-            world.crash(machine, *crash, advice=_NOT_COVERED)
+        is_covered = crash.error in _EXITS or self._is_tolerated(matches)
+        if not is_covered and (crash.error in _TYPOS or not world.injected):
+            world.crash(machine, *crash, advice=f"{_NOT_COVERED}  {_advise_tolerance(crash)}")
             return
         service.restarts += 1
         service.failure = crash
@@ -175,7 +181,9 @@ class Supervisor:
             service.failures = 0
         elif service.lifetime >= _STABLE_SECONDS:
             service.failures = 0
-            self._doubt_exception(machine, crash)
+            if not is_covered:  # it would never add up to a crash loop
+                message = f"{machine.name} was restarted after {_locate(crash)}, although no fault was active"
+                self._doubt("restart-without-fault", message, crash)
         else:
             service.failures += 1
         index = world.event_log.incident("exit", machine.name, error=crash.error, message=crash.message, where=crash.where)
@@ -183,14 +191,13 @@ class Supervisor:
             self._report_loop(machine, service)
         self._schedule_restart(machine, service, index)
 
-    def _record_stand_down(self, machine: _Host, service: _Service | None, crash: Crash) -> None:
+    def _record_stand_down(self, machine: _Host, service: _Service | None, crash: Crash, matches: _Matcher) -> None:
         """Record the failure of a forked host as an exit that never counts towards a crash loop."""
         world = self._world
         world.errors.counts[Handling.FORKED, f"{machine.name}, with {crash.error}", crash.where] += 1
-        if not self._is_declared(crash):
-            message = f"{machine.name} stopped with {crash.error} at {crash.where}, after a twin or a rollback"
-            remedy = "If that is how it refuses to run, name the exception in `tolerated_errors`.  Otherwise fix it."
-            world.event_log.add_doubt(Doubt("raised-after-fork", Severity.WARNING, message, remedy, f"{crash.error} at {crash.where}"))
+        is_retried = service is not None and service.policy.on_failure and self._is_tolerated(matches)
+        if not is_retried and not self._is_declared(crash, matches):
+            self._doubt("raised-after-fork", f"{machine.name} stopped with {_locate(crash)}, after a twin or a rollback", crash)
         index = world.event_log.incident("exit", machine.name, error=crash.error, message=crash.message, where=crash.where)
         if service is None or not service.policy.on_failure or 0 < service.policy.limit <= service.restarts:
             return
@@ -199,29 +206,16 @@ class Supervisor:
         service.failures = 0
         self._schedule_restart(machine, service, index)
 
-    def _is_typo(self, service: _Service, crash: Crash) -> bool:
-        if self._is_tolerated(crash):
-            return False
-        if crash.error in _TYPOS:
-            return True
-        if crash.error not in _LIKELY_TYPOS or self._is_disturbed(service):
-            return False
-        # A short start may have met the remains of an earlier fault.  If that lasts, it is a crash loop.
-        return not self._world.injected or service.lifetime >= _STABLE_SECONDS
+    def _is_tolerated(self, matches: _Matcher) -> bool:
+        return matches(self._world.errors.tolerated)
 
-    def _is_tolerated(self, crash: Crash) -> bool:
-        return crash.error in [kind if isinstance(kind, str) else kind.__name__ for kind in self._world.errors.tolerated]
+    def _is_declared(self, crash: Crash, matches: _Matcher) -> bool:
+        """Return True if the user has added an exception, or an exit with a status, to `tolerated_errors`."""
+        added = [kind for kind in self._world.errors.tolerated if kind not in NETWORK_ERRORS]
+        return is_among(SystemExit(), added) if crash.error in _EXITS else matches(added)
 
-    def _is_declared(self, crash: Crash) -> bool:
-        return crash.error in _EXITS or self._is_tolerated(crash)
-
-    def _doubt_exception(self, machine: _Host, crash: Crash) -> None:
-        """Warn about an exception that ends a stable start, because it never adds up to a crash loop."""
-        if self._is_declared(crash):
-            return
-        message = f"{machine.name} was restarted after {crash.error} at {crash.where}, although no fault was active"
-        remedy = "Fix the exception, or name it in `tolerated_errors`."
-        self._world.event_log.add_doubt(Doubt("restart-without-fault", Severity.WARNING, message, remedy))
+    def _doubt(self, code: str, message: str, crash: Crash) -> None:
+        self._world.event_log.add_doubt(Doubt(code, Severity.UNKNOWN, message, _advise_tolerance(crash)))
 
     def check_loops(self) -> None:
         """Prolong the run until each app that has just failed either stays up or completes a crash loop."""
@@ -290,3 +284,15 @@ class Supervisor:
         self._world.event_log.incident(
             "crash", machine.name, error="CrashLoop", message=message, where=last.where, traceback=last.lines, output=service.output
         )
+
+
+def _name_error(crash: Crash) -> str:
+    return "SystemExit" if crash.error in _EXITS else crash.error
+
+
+def _locate(crash: Crash) -> str:
+    return f"{crash.error} at {crash.where}" if crash.where else crash.message
+
+
+def _advise_tolerance(crash: Crash) -> str:
+    return f'If it is intended, add `tolerated_errors = (*Scenario.tolerated_errors, "{_name_error(crash)}")` to the scenario.'

@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from enum import StrEnum, auto
 from errno import EACCES, ENOSYS
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import msgspec
 
@@ -115,6 +115,7 @@ class Failures:
     Attributes:
         fatal: The exception that ends the host, if any.
         is_restartable: Whether a restart policy covers `fatal`.
+        matches: Returns True if `fatal` has one of some types.
         refusals: The paths and calls that the host was refused, each with its errno.
         absent_call: The number of the latest system call that got ENOSYS, or "".  Most programs expect kernels without such a call.
         has_exited: Whether the host has ended by itself.
@@ -123,6 +124,7 @@ class Failures:
     def __init__(self, machine: Machine, first_pid: int, locate: Callable[[str], str]) -> None:
         self.fatal: Crash | None = None
         self.is_restartable = False
+        self.matches: Callable[[Any], bool] = lambda _kinds: False
         self.refusals: dict[str, int] = {}
         self.absent_call = ""
         self.has_exited = False
@@ -148,6 +150,7 @@ class Failures:
                 self.fatal = self._describe(error)
             case _Origin.MAIN if error.pid == self._first_pid:
                 self.fatal = self._describe(error)
+                self.matches = lambda kinds: all(member.is_among(kinds) for member in error.members)
                 self.is_restartable = not error.has_assertion and not self._machine.world.errors.has_died_of_refusal
             case _Origin.MAIN:
                 self._keep(error, str(error.pid), str(error.parent))  # the parent may be the shell of a command

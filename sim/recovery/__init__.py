@@ -5,9 +5,9 @@
 - `promise` decides whether a run owes recovery, and within what time.
 - `read_back` and `finals` read the final state, as part of the history.
 - `judge` decides which of the following checks a run gets, and marks it.
-- `hangs` is the check `NoHang`.  It calls the `rounds` of `probes`, and compares them with a `control` run without faults.
-- `slow_round` tests the excuses of that run, and `traffic` tests a recovery that came after a silence.
-- `backlog` tests whether further calls end a stall, and `relapse` whether a recovery that calls have caused lasts.
+- `hangs` is the check `NoHang`.  It fills a `table` with the answers to `rounds` of `probes` at one of the `paces`, and makes a
+  `comparison` with the table of a `control` run without faults.  `case` has the facts that its steps share, and `findings` their words.
+- `slow_calls` tests the excuses of the control run, `repairs` a recovery that the probes may have caused, and `unreadable_keys` lost keys.
 - `retries` repeats interrupted calls with their own `unique` values.
 - `dead_threads` warns of a background thread that a fault has ended for good.
 - `experiment` judges a stall after too many crashes, by the reruns that `spacing` plays.

@@ -5,7 +5,7 @@ It runs just before the recovery phase of a schedule with `keeps_fault`.  Its ca
 1. A connected quorum owes service (`lasting_faults.py`).
 2. No call of the operation succeeds in the allowed time.
 3. None succeeds after that time either, although the clients ask the healthy hosts.  So their choice of a host is not to blame.
-   Clients under test have to find those hosts by themselves.
+   Clients that ask only healthy hosts have no reason to try others.  Clients under test have to find those hosts by themselves.
 4. It succeeds repeatedly once the fault has ended.  So neither a held lock nor its arguments are to blame.
 """
 
@@ -142,6 +142,11 @@ class _Requests:
         peers = sorted({peer for each in self._asked.get(name, {}).values() for peer in each})
         return f"{name} keeps asking {', '.join(peers)}" if peers else f"{name} sends nothing to any host"
 
+    def has_asked_only_healthy(self, name: str) -> bool:
+        """Return True if system hosts were asked, and none of them was impaired."""
+        asked = self._system.intersection(peer for peers in self._asked.get(name, {}).values() for peer in peers)
+        return bool(asked) and asked <= self._healthy
+
     def has_moved(self, name: str) -> bool:
         """Return True if one client has asked a healthy host and another host, as it does when it follows a redirection."""
         return any(peers & self._healthy and len(peers & self._system) > 1 for peers in self._asked.get(name, {}).values())
@@ -155,6 +160,7 @@ class _Check:
         self._world = world = caller.world
         self._prop = prop
         self._calm = scenario.calm
+        self._may_ask_dead_host = scenario.clients_under_test is False
         self._patience = caller.options.limit_wait(find_patience(prop, scenario))
         self._deadline = caller.options.limit_wait(prop.within or find_deadline(scenario, 0.0))
         self._faults = faults
@@ -283,7 +289,8 @@ class _Check:
         if (excuse := self._find_excuse()) is not None:  # a further host has failed by itself
             return self._conclude(Service.UNDECIDED, f"no {' or '.join(unserved)} succeeded under a lasting fault, but {excuse}")
         # The quorum cannot be blamed for calls that never reached it.
-        suspects = [name for name in unserved if self._requests.has_asked_all(name) or self._requests.has_moved(name)]
+        tests = self._requests.has_asked_all, self._requests.has_asked_only_healthy, self._requests.has_moved
+        suspects = [name for name in unserved if any(test(name) for test in tests)]
         failures = [result for result in self._results if result.outcome is not OK]
         choices = {name: self._requests.describe(name) for name in unserved if name not in suspects}
         # Finding a healthy host is then part of the promise.
@@ -293,7 +300,9 @@ class _Check:
             problem = f"no {' or '.join(unserved)} succeeded under a lasting fault, but the clients did not try the healthy hosts"
             stalled = (self._caller.describe(each.probe) for each in failures if each.probe.operation in unserved)
             facts = f"{next(stalled, unserved[0])} stalled first; {choices[unserved[0]]}"
-            remedy = "set `clients_under_test = True` to fail such a run, or let the operation choose another host after an error"
+            if self._may_ask_dead_host:
+                return self._conclude(Service.NOT_OWED, f"nothing was demanded: {problem}, and `clients_under_test` is False")
+            remedy = "let the operation choose another host after an error, or add `clients_under_test = False` to the scenario"
             return self._conclude(Service.UNDECIDED, f"{problem} ({facts}); {remedy}")
         quorum, ended = self._faults.find_quorum(), self._world.now
         errors = {result.probe.operation: result.error for result in failures}

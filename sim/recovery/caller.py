@@ -29,6 +29,9 @@ MOST_WORK = 1_000_000
 _LAST_EVENT = MAX_EVENTS * 5 // 6
 """The size of a run at which all waiting ends, so that it is never reported as a flood."""
 
+_REST_WORK = 2_000
+"""The events and wake-ups after which a rest ends."""
+
 _SLICE = 5.0
 """The virtual seconds of a wait after which its cost is checked."""
 
@@ -188,6 +191,18 @@ class Caller:
         if not result.is_answered:
             [result] = self.call(probe)
         return result
+
+    def call_rested(self, probe: Probe, seconds: float) -> Result:
+        """Make a call, and repeat it after a rest of `seconds` unless it succeeds."""
+        result = self.call_after_silence(probe)
+        if result.outcome is OK or not seconds:
+            return result
+        self.rest(seconds)
+        return self.call_after_silence(probe)
+
+    def rest(self, seconds: float) -> None:
+        """Let time pass as long as that is cheap, because a healthy run may need a rest too."""
+        self.wait(seconds, _REST_WORK)
 
     def await_idle(self, *clients: str) -> None:
         """Let the open calls of these clients end."""

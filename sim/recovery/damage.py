@@ -1,13 +1,13 @@
 """Probe a system that has more damaged disks than it tolerates, such as a single server after a failed `fsync`.
 
-Such a system owes no recovery: it may have lost its only copy, and stopping is a correct answer to that.  So a stall never fails the run.
+Such a system owes no recovery: it may have lost its only copy, and stopping is a correct answer to that.  So a stall is never a violation.
 But no other run can show that it survives this kind of fault, and an `fsync` that fails leaves all data readable.
 
 | after the faults | all data is readable | data may be lost |
 | --- | --- | --- |
 | calls are answered | held | held |
 | a host stops or refuses | excused, a warning if no run recovers | excused |
-| running hosts stay silent | a warning | excused, a warning if no run recovers |
+| running hosts stay silent | `unknown` | excused, a warning if no run recovers |
 """
 
 from __future__ import annotations
@@ -20,10 +20,12 @@ from ..fault import Fault
 from ..faults import DiskLoss, DiskRollback, DiskSwap, LostFsync, MisdirectedWrite, PowerLoss, Twin
 from ..faults.disk import Scar
 from ..record import Doubt, Record, Severity
+from . import paces
 from .caller import Caller
 from .horizon import UNJUDGED
 from .probes import Probes
-from .rounds import Round, Rounds
+from .rounds import Rounds
+from .table import probe
 
 __all__ = ["excuse_storm", "probe_damaged"]
 
@@ -46,7 +48,7 @@ def probe_damaged(caller: Caller, record: Record, began: float, confirm: Callabl
     world = caller.world
     rounds = Rounds(Probes(caller.operations, record.history.operations), world.clients, began, caller.clients.refused)
     with caller.detach():
-        first = next(rounds.call_all(caller, [0.0]), Round(0.0, is_complete=False))
+        first = probe(caller, rounds, paces.ordinary([0.0])).last
     unanswered = [result for result in first.results if not result.is_answered]
     is_whole = first.is_complete and not first.is_dead and not unanswered
     if is_whole and first.succeeded.issuperset(rounds.expected):
@@ -63,7 +65,7 @@ def probe_damaged(caller: Caller, record: Record, began: float, confirm: Callabl
         return finding
     if isinstance(finding, Verdict) and is_silent and not may_lack_data:
         message = f"After fsync-error, {finding.reason}, although the hosts were running and had all their data."
-        return Doubt("no-recovery", Severity.WARNING, message, "Let the host recover, exit, or refuse such calls.")
+        return Doubt("no-recovery", Severity.UNKNOWN, message, "Let the host recover, exit, or refuse such calls.")
     return excuse(_STALL, _REMEDY)
 
 

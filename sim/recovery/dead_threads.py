@@ -23,8 +23,8 @@ from ..record import Doubt, Record, Severity
 from ..schedule import Schedule
 from ..world import World
 from .caller import Caller
+from .case import Terms
 from .control import make_control
-from .hangs import Terms
 from .probes import Probes
 
 __all__ = ["check_threads"]
@@ -130,4 +130,4 @@ def _doubt_death(group: Group, seconds: float) -> Doubt:
     trace = " > ".join([*map(strip_site_packages, death.places), error])
     problem = f"The {group.noun} `{function}` of {group.host} died, and had no successor {seconds:,.0f} virtual seconds after the faults"
     message = f"{problem}.  Without faults it lives to the end.  Traceback: {trace}"
-    return Doubt("thread-died", Severity.WARNING, message, f"Catch the exception in its loop, or restart the {group.noun}.")
+    return Doubt("thread-died", Severity.UNKNOWN, message, f"Catch the exception in its loop, or restart the {group.noun}.")

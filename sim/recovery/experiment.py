@@ -81,7 +81,7 @@ class Experiment:
         if crash is not None and self._is_cured_by_delay(crash, rerun):
             delay = f"{self._full_deadline:,.0f} s"
             return _add_evidence(confirm(), f"it recovers if the other hosts notice the crash of {crash.host} {delay} later")
-        # An excused stall is always a warning, because the reruns may have missed the timing that a bug needs.
+        # An excused stall is a doubt, because the reruns may have missed the timing that a bug needs.
         return doubt
 
     def _find_fatal_crash(self, rerun: _Rerun) -> Crash | None:

@@ -17,7 +17,7 @@ from msgspec.structs import replace
 
 from ...properties.judged import Judged
 from ...properties.verdict import Verdict
-from ..base.marks import HELD, RECOVERY, Finding, Mark, make_mark, skip
+from ..base.marks import HELD, RECOVERY, Finding, Mark, excuse, make_mark, skip
 from ..base.run_options import FULL
 from ..record import Doubt, Record
 from ..scenario import Scenario
@@ -25,10 +25,12 @@ from ..schedule import Schedule
 from ..workload.storms import StormError, limit_storms
 from .allowance import Suspicion, charge_work, confirm_suspicions
 from .caller import MOST_WORK, Caller
+from .case import Case, Terms, open_case
 from .damage import excuse_storm, probe_damaged
 from .dead_threads import check_threads
 from .experiment import UNFINISHED, Experiment
-from .hangs import HangCheck, Terms, judge_overdue
+from .findings import Outcome, Unproved, judge_overdue
+from .hangs import check_recovery, check_silence
 from .promise import Recovery, find_crash_limit
 from .read_back import Unread
 from .spacing import Plan, Spacer
@@ -168,11 +170,19 @@ def _check_hang(run: EndedRun, record: Record) -> Record:
 
 def _probe(run: EndedRun, record: Record) -> Finding:
     """Call the system after its run, and return whether it still works."""
-    check = _begin_check(run, record, run.phase.state_terms())
-    finding = check.check_recovery(run.tear_down) if run.is_disturbed() else check.check_silence()
-    if run.phase.promise in (Recovery.LIKELY, Recovery.POSSIBLE) and check.is_stall(finding):
-        finding = _judge_outage(run, record, check.problem, finding)
-    return finding
+    case = _open_case(run, record, run.phase.state_terms())
+    outcome = check_recovery(case, run.tear_down) if run.is_disturbed() else check_silence(case)
+    if run.phase.promise not in (Recovery.LIKELY, Recovery.POSSIBLE):
+        return _conclude(outcome)
+    if isinstance(outcome, Verdict | Unproved):
+        outcome = _judge_outage(run, record, outcome)
+    if isinstance(outcome, Doubt) and outcome.code in ("no-recovery", "stuck-operation") and run.scenario.survives_outages is False:
+        return excuse("the system stalled after more crashes than `tolerates`, and `survives_outages` is False", warn_after=None)
+    return outcome
+
+
+def _conclude(outcome: Outcome) -> Finding:
+    return outcome.doubt if isinstance(outcome, Unproved) else outcome
 
 
 def _probe_as_owed(run: EndedRun, record: Record) -> Finding:
@@ -182,18 +192,19 @@ def _probe_as_owed(run: EndedRun, record: Record) -> Finding:
         return _probe(other, record)
 
 
-def _judge_outage(run: EndedRun, record: Record, problem: str, stall: Finding) -> Finding:
+def _judge_outage(run: EndedRun, record: Record, stall: Verdict | Unproved) -> Finding:
     """Return the result of a run that has stalled after more crashes than the scenario tolerates."""
     terms = run.phase.state_terms()
 
     def confirm() -> Finding:
         if terms.is_owed:
-            return stall
+            return _conclude(stall)
         with run.replay(record.schedule) as other:
-            return _begin_check(other, record, terms._replace(is_owed=True)).check_recovery(other.tear_down)
+            return _conclude(check_recovery(_open_case(other, record, terms._replace(is_owed=True)), other.tear_down))
 
     limit = find_crash_limit(run.caller.world, type(run.scenario))
     experiment = Experiment(run.caller, record, limit, run.scenario.calm, terms.deadline)
+    problem = stall.problem if isinstance(stall, Unproved) else stall.reason
     return experiment.judge(problem, partial(_find_stall, run), confirm)
 
 
@@ -205,13 +216,12 @@ def _find_stall(run: EndedRun, plan: Plan, is_owed: bool) -> Finding:
         if spacer.is_hurried or other.caller.world.stopped:
             return UNFINISHED
         terms = other.phase.state_terms()._replace(is_owed=is_owed)
-        check = _begin_check(other, other.make_record(), terms)
-        result = check.check_recovery(other.tear_down)
-        return result if check.is_stall(result) else make_mark(result)
+        outcome = check_recovery(_open_case(other, other.make_record(), terms), other.tear_down)
+        return _conclude(outcome) if isinstance(outcome, Verdict | Unproved) else make_mark(outcome)
 
 
-def _begin_check(run: EndedRun, record: Record, terms: Terms) -> HangCheck:
-    return HangCheck(run.caller, record, terms, partial(_replay_for_calls, run))
+def _open_case(run: EndedRun, record: Record, terms: Terms) -> Case:
+    return open_case(run.caller, record, terms, partial(_replay_for_calls, run), is_disturbed=run.is_disturbed())
 
 
 @contextmanager

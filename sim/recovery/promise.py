@@ -115,9 +115,10 @@ def list_crashes(history: Iterable[Event], hosts: Container[str]) -> list[Crash]
 
 
 def doubt_outage(problem: str) -> Doubt:
-    """Return the warning for a stall that too many crashes excuse."""
-    remedy = "More hosts than `tolerates` had crashed before they could recover.  To fail such a run, set `survives_outages`."
-    return Doubt("no-recovery", Severity.WARNING, f"In the check of recovery, {problem}.", remedy)
+    """Return the doubt about a stall that too many crashes may explain."""
+    cause = "More hosts than `tolerates` had crashed before they could recover."
+    remedy = "If the system need not survive that, add `survives_outages = False` to the scenario.  With True, you get a shrunk report."
+    return Doubt("no-recovery", Severity.UNKNOWN, f"In the check of recovery, {problem}.", f"{cause}  {remedy}")
 
 
 def find_deadline(scenario: Scenario | type[Scenario], longest_outage: float) -> float:

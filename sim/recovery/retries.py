@@ -1,6 +1,6 @@
 """Check that an interrupted request can be retried.  Probes take new `unique` values, so they miss a stale claim on an old one.
 
-A scenario never promises that a `unique` value may be used twice.  So the result is at most a warning, and each retry is compared with the
+A scenario never promises that a `unique` value may be used twice.  So the result is at most a doubt, and each retry is compared with the
 duplicate of a request that no fault has touched.  That needs no further run, because the faults have ended.
 """
 
@@ -13,9 +13,11 @@ from ..base.marks import HELD, Finding
 from ..record import Doubt, Severity, Strike
 from ..scenario.unique_values import has_unique
 from .caller import Caller, Probe, Result
-from .control import CONFIRMATIONS, Excuses
+from .comparison import compare
+from .paces import CONFIRMATIONS
 from .probes import Probes
 from .rounds import Round
+from .table import NO_ANSWERS, Table
 
 __all__ = ["check_retries"]
 
@@ -27,7 +29,7 @@ _SHARES = [(number / CONFIRMATIONS) ** 3 for number in range(CONFIRMATIONS + 1)]
 
 
 def check_retries(caller: Caller, probes: Probes, strikes: Sequence[Strike], deadline: float) -> Finding:
-    """Return a warning if a call of the run is never answered with its own `unique` values, although new ones are."""
+    """Return a doubt if a call of the run is never answered with its own `unique` values, although new ones are."""
     names = [name for name in probes.names if has_unique(probes.operations[name])]
     unanswered = [call for call in probes.calls if not call.ok and call.id not in caller.clients.refused]
     calls = [call for call in unanswered if call.function in names]
@@ -41,7 +43,7 @@ def check_retries(caller: Caller, probes: Probes, strikes: Sequence[Strike], dea
             problem = f"{caller.describe(stuck.probe)} was retried in vain for {caller.world.now - began:,.0f} virtual seconds"
             message = f"After faults, {problem} ({stuck.error}), although new requests work."
             remedy = "Let a retry take over the interrupted work.  If a host refuses it as a duplicate, raise `Failed`."
-            return Doubt("stuck-operation", Severity.WARNING, message, remedy)
+            return Doubt("stuck-operation", Severity.UNKNOWN, message, remedy)
     return HELD
 
 
@@ -54,7 +56,7 @@ def _is_interrupted(call: Operation, strikes: Sequence[Strike]) -> bool:
 def _retry(caller: Caller, request: Probe, deadline: float) -> Result | None:
     """Return the last result of a request that stays unanswered, unless a new request or its duplicate ends in the same way."""
     began, duplicate = caller.world.now, caller.renew(request)
-    others, excuses = Round(0.0), Excuses()
+    others: list[Result] = []
     stuck = None
     for share in _SHARES:
         if not caller.wait(began + share * deadline - caller.world.now):
@@ -64,9 +66,8 @@ def _retry(caller: Caller, request: Probe, deadline: float) -> Result | None:
             return None
         # A new request comes between the duplicates, because a host may remember only the latest reply to each client.
         for probe in (duplicate, caller.renew(request), duplicate):
-            others.results += caller.call(probe)
-        excuses.add(others, is_long=False)
-        if excuses.has_error(stuck):
+            others += caller.call(probe)
+        if compare(NO_ANSWERS, Table((Round(others),))).has_error(stuck):
             return None
     # Without a success of a new request, the stall is not specific to this one.
-    return stuck if others.has_success and not caller.world.stopped else None
+    return stuck if Round(others).has_success and not caller.world.stopped else None

@@ -6,17 +6,25 @@ Clients that choose a host at random would otherwise miss a dead one.
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable, Iterator, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Callable, Collection, Container, Iterable, Sequence
+from collections.abc import Set as AbstractSet
+from copy import copy
+from enum import Enum, auto
 from itertools import cycle, islice
 from math import inf
 from random import Random
+from typing import NamedTuple
 
 from ...properties.history import OK, Operation
-from .caller import MOST_WORK, Caller, Probe, Result
+from .caller import Caller, Probe, Result
 from .probes import Probes
 
-__all__ = ["Round", "Rounds", "Subject", "list_starts"]
+__all__ = [
+    "Round",
+    "Rounds",
+    "Size",
+    "Subject",
+]
 
 Subject = str | tuple[str, str]
 """The name of an operation, the `identity` of one of its calls, or its name paired with a client's name."""
@@ -30,24 +38,30 @@ _COPIES = 16
 _RETRIES = 6
 """The other arguments that the short round tries for a refused operation."""
 
-_SHARES = (0.0, 0.0, 1 / 300, 1 / 60, 1 / 20, 1 / 5, 0.9, 1.0)
-"""The start of each round, as a share of the deadline.  The round at 0.9 lets clients replace the connections that a long wait has closed."""
+
+class Size(Enum):
+    """The size of an ordinary round."""
+
+    SHORT = auto()
+    LONG = auto()
 
 
-def list_starts(deadline: float, *, is_brief: bool) -> list[float]:
-    """Return the virtual seconds after which the rounds start."""
-    return [0.0, deadline] if is_brief else [share * deadline for share in _SHARES]
+class Round(NamedTuple):
+    """The answers to one step of a pace.
 
+    Attributes:
+        results: The result of each call.
+        is_complete: False if the deadline or the end of the run has cut it short.
+        size: Its size, or None if the step has named its own calls.
+        start: The virtual seconds after the start of the pace for which it was planned.
+        silence: The virtual seconds since the end of the previous round.
+    """
 
-@dataclass
-class Round:
-    """The results of a round that began after `start` seconds.  It is not complete if the deadline or the end of the run cut it short."""
-
-    start: float
-    results: list[Result] = field(default_factory=list)
+    results: Sequence[Result] = ()
     is_complete: bool = True
+    size: Size | None = None
+    start: float = 0.0
     silence: float = 0.0
-    """The virtual seconds since the end of the previous round."""
 
     @property
     def has_success(self) -> bool:
@@ -65,7 +79,7 @@ class Round:
         probes = [result.probe for result in self.results if result.outcome is OK]
         return {subject for probe in probes for subject in probe.subjects}
 
-    def select(self, subjects: set[Subject]) -> list[Result]:
+    def select(self, subjects: AbstractSet[Subject]) -> list[Result]:
         """Return the results of these operations and calls."""
         return [result for result in self.results if not subjects.isdisjoint(result.probe.subjects)]
 
@@ -81,7 +95,7 @@ class Rounds:
 
     Attributes:
         expected: The operations and calls that should not be refused for ever.
-        longest_silence: The virtual seconds after which further calls interrupt the wait for a round.
+        is_unrestricted: False for the rounds that `select` returns.
     """
 
     def __init__(self, probes: Probes, clients: Sequence[str], since: float, refused: Container[int]) -> None:
@@ -98,7 +112,8 @@ class Rounds:
         covered = working.union(name for name, _ in failed)
         self._short = [*failed.values(), *(probes.repeat(name, clients[0]) for name in probes.names if name not in covered)]
         self._long: list[Probe] = []
-        self.longest_silence = inf
+        self._names = probes.names
+        self.is_unrestricted = True
         self.expected: list[Subject] = []
         for name in probes.names:
             calls = [call for call in probes.calls if call.function == name]
@@ -123,61 +138,62 @@ class Rounds:
                 if _is_reliable([call for call in own if call.function == name], refused, least=1):
                     self.expected.append((name, client))
 
-    def call_all(self, caller: Caller, starts: Iterable[float], deadline: float = inf, work: int | None = None) -> Iterator[Round]:
-        """Yield a short round and then long ones, until a wait costs more than `work`.  No round runs into the one at the deadline."""
-        began = caller.world.now
-        for number, start in enumerate(starts):
-            silence = max(began + start - caller.world.now, 0.0)
-            if not self._wait(caller, began + start, work):
-                return
-            until = began + deadline if start < deadline else inf
-            if number == 0:
-                first = self.call_each(caller, self._short, Round(start), until)
-                # Only the original run chooses probes, so that its reruns make the same calls.
-                if not self._long:
-                    self._retry_refused(caller, first)
-                    self._long = self._lengthen(first, 1 if caller.options.brief else _COPIES)
-                yield first
-            elif caller.world.now < until:
-                yield self.call_long(caller, Round(start, silence=silence), until)
+    def select(self, names: Collection[str]) -> Rounds:
+        """Return rounds with only the calls of these operations."""
+        selected = copy(self)
+        selected._short = [probe for probe in self._short if probe.operation in names]
+        selected._long = [probe for probe in self._long if probe.operation in names]
+        selected._names = [name for name in self._names if name in names]
+        selected.expected, selected.is_unrestricted = [], False
+        return selected
 
-    def _wait(self, caller: Caller, until: float, work: int | None) -> bool:
-        """Advance to the time `until`.  Return False if the run has stopped, or that costs more than `work`."""
-        limit = caller.work + (work or MOST_WORK)
-        while until - caller.world.now > self.longest_silence:
-            if caller.work >= limit or not caller.wait(self.longest_silence, work):
-                return False
-            # Only a whole round uses every connection.  Its results are dropped, so that a stall gets no further chances.
-            self.call_each(caller, self._long, Round(0.0), until)
-        return caller.wait(until - caller.world.now, work)
+    def call(self, caller: Caller, calls: Sequence[Probe] | Size, until: float = inf, rest: float | None = None) -> Round:
+        """Call one round, but stop at the time `until`.  `rest` is that of `Step`."""
+        if calls is Size.SHORT:
+            return self._call_short(caller, until)
+        if calls is Size.LONG:
+            return self._call_long(caller, until)
+        if rest is None:
+            return _call_each(caller, calls, until, caller.call)
+        return _call_each(caller, calls, until, lambda probe: [caller.call_rested(probe, rest)])
 
-    def call_long(self, caller: Caller, into: Round, until: float = inf) -> Round:
+    def _call_short(self, caller: Caller, until: float) -> Round:
+        stalled: set[str] = set()
+
+        def call_twice(probe: Probe) -> list[Result]:
+            # An answer at the second attempt shows a stale connection, and that no other operation has had to repair anything.
+            results = caller.call(probe)
+            if not results[-1].is_answered and len(self._names) > 1 and probe.operation not in stalled:
+                results += caller.call(probe)
+            if not results[-1].is_answered:
+                stalled.add(probe.operation)
+            return results
+
+        first = _call_each(caller, self._short, until, call_twice)._replace(size=Size.SHORT)
+        # Only the original run chooses probes, so that its reruns make the same calls.
+        if not self._long:
+            first = self._retry_refused(caller, first)
+            self._long = self._lengthen(first, 1 if caller.options.brief else _COPIES)
+        return first
+
+    def _call_long(self, caller: Caller, until: float) -> Round:
         """Call a long round.  If nothing succeeds, also call each operation on all clients at once, as a barrier needs."""
-        self.call_each(caller, self._long, into, until)
-        if into.is_complete and into.is_dead:
-            for name in self._probes.names:
-                into.results += caller.call(*(self._probes.repeat(name, client) for client in self._clients))
-        return into
+        long = _call_each(caller, self._long, until, caller.call)._replace(size=Size.LONG)
+        if not long.is_complete or not long.is_dead:
+            return long
+        results = list(long.results)
+        for name in self._names:
+            results += caller.call(*(self._probes.repeat(name, client) for client in self._clients))
+        return long._replace(results=tuple(results))
 
-    def call_each(self, caller: Caller, probes: Iterable[Probe], into: Round, until: float = inf) -> Round:
-        """Call the probes one after another.  Stop at the time `until`, unless all so far were answered."""
-        for probe in probes:
-            # Timeouts must not stretch the deadline, but a round that can still be whole may finish.
-            if caller.world.now > until and not all(result.is_answered for result in into.results):
-                into.is_complete = False
-                break
-            into.results += caller.call(probe)
-        if caller.world.stopped:
-            into.is_complete = False
-        return into
-
-    def _retry_refused(self, caller: Caller, first: Round) -> None:
+    def _retry_refused(self, caller: Caller, first: Round) -> Round:
         """Add calls with other arguments to the short round, if a working system has refused an operation.  That saves a long round."""
         random = Random(0)
         for name in [each for each in self.expected if isinstance(each, str)] * _RETRIES:
             if name not in first.succeeded and first.has_success and all(result.is_answered for result in first.results):
                 self._short.append(self._probes.vary(name, self._clients[0], random))
-                first.results += caller.call(self._short[-1])
+                first = first._replace(results=(*first.results, *caller.call(self._short[-1])))
+        return first
 
     def _lengthen(self, first: Round, copies: int) -> list[Probe]:
         """Return the probes of the long rounds.  Each client calls each operation, because it may hold the lock that another waits for."""
@@ -187,6 +203,17 @@ class Rounds:
         for client in islice(cycle(self._clients), copies):
             long += [probes.vary(name, client, random) for name in probes.names if name in suspects]
         return long
+
+
+def _call_each(caller: Caller, probes: Iterable[Probe], until: float, call: Callable[[Probe], list[Result]]) -> Round:
+    """Call the probes one after another.  Stop at the time `until`, unless all so far were answered."""
+    results: list[Result] = []
+    for probe in probes:
+        # Timeouts must not stretch the deadline, but a round that can still be whole may finish.
+        if caller.world.now > until and not all(result.is_answered for result in results):
+            return Round(tuple(results), is_complete=False)
+        results += call(probe)
+    return Round(tuple(results), is_complete=not caller.world.stopped)
 
 
 def _is_reliable(calls: Sequence[Operation], refused: Container[int], least: int) -> bool:

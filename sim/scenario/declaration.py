@@ -78,12 +78,13 @@ class Scenario:
         calm: The virtual seconds between the end of the faults and the final operations.
         liveness: Additional properties that must hold in quorum-safe runs.
         survives_outages: Whether the system recovers even after all hosts were impaired.  If so, `liveness` is also checked in unlimited
-            runs, unless more than `tolerates` hosts have permanent damage.
+            runs, unless more than `tolerates` hosts have permanent damage.  With None, the default, a stall after such an outage is
+            `unknown`.  False accepts it.
         recovery_time: The virtual seconds within which the system must answer again after the recovery phase.  The default, None, is 600
             plus twice the run's longest outage.
         check_hangs: Whether a run fails if the system stops working for good, with or without faults.  The default is True.
         clients_under_test: Whether a run fails if a client works again only after its own restart, or keeps asking a dead host under
-            `Available`.  The default, None, means True with `shared_memory=True`, and otherwise False.
+            `Available`.  False accepts that.  With None, the default, it is `unknown`, or fails with `shared_memory=True`.
         tolerated_errors: The exception types, or their names, that may end a thread, an asyncio task or a callback.  The
             default has connection errors, timeouts and cancellations.  Add `AssertionError` to let hosts log failed assertions.
         tolerated_refusals: The calls, such as `subprocess.Popen`, that the program works without.  Any other call that Killpoint
@@ -129,7 +130,7 @@ class Scenario:
     killpoints: ClassVar[Sequence[str]] = ()
     tolerates: ClassVar[int | None] = None
     max_faulty_hosts: ClassVar[int | None] = None
-    survives_outages: ClassVar[bool] = False
+    survives_outages: ClassVar[bool | None] = None
     settings: ClassVar[Mapping[str, Sequence[Value]]] = {}
     run_for: ClassVar[float | None] = None
     calm: ClassVar[float] = 3.0

@@ -157,7 +157,7 @@ def find_theft_doubts(scenario: KeyTheft | type[KeyTheft]) -> Iterator[Doubt]:
     """Yield a doubt if no property of a scenario reads what its thief achieves."""
     if not is_observation_read("accepted", (*scenario.properties, *scenario.liveness), THIEF, _LATE_FORGERY):
         message = "No property reads the thief's observation `accepted`, so no forgery can fail a run."
-        yield Doubt("theft-not-judged", Severity.WARNING, message, "Add RevocationEnforced() to `properties`.")
+        yield Doubt("theft-not-judged", Severity.UNKNOWN, message, "Add RevocationEnforced() to `properties`.")
 
 
 def _make_missing_error(scenario: KeyTheft, name: str) -> ScenarioError:

@@ -106,9 +106,6 @@ def scenario_problems(scenario: type[Scenario]) -> Iterator[str]:
     seed: object = scenario.hash_seed
     if seed is not None and (type(seed) is not int or not 0 <= seed < 2**32):
         yield f"`hash_seed` is a whole number from 0 to {2**32 - 1}, or None, and not {seed!r}"
-    outages: object = scenario.survives_outages
-    if not isinstance(outages, bool):
-        yield f"`survives_outages` is True or False, and not {outages!r}"
     if scenario.persistence not in MODELS:
         yield f"`persistence` is the model of the disks, {' or '.join(map(repr, MODELS))}, and not {scenario.persistence!r}"
     if not isinstance(scenario.faults, FaultMix):
@@ -234,7 +231,7 @@ def _check_start(scenario: type[Scenario]) -> Iterator[str]:
 
 
 def _check_switches(scenario: type[Scenario]) -> Iterator[str]:
-    for name in ("shared_localhost", "shared_tls_loads", "clients_under_test", "extra_faults"):
+    for name in ("survives_outages", "shared_localhost", "shared_tls_loads", "clients_under_test", "extra_faults"):
         value = getattr(scenario, name)
         if not isinstance(value, bool | None):
             yield f"`{name}` is True or False, and not {_kind(value)}"

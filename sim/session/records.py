@@ -96,6 +96,7 @@ class RecordBuilder:
             unused_servers=tuple(name for name, server in servers.items() if not server.is_used),
             threaded_code=tuple(sorted(world.noise.threaded_code)),
             shared_state=() if self._shared is None else self._shared.inspect(),
+            own_shared_state=() if self._shared is None else self._shared.own_names,
             key_use=count_key_use(
                 self._clients.operations, world.system, history, set(self._recovery.read_back_ids), self._clients.properties
             ),

@@ -23,8 +23,8 @@ from ..kernel.tcp import SILENCE
 from ..recording.monitoring import excuse_progress
 from ..recovery.allowance import charge_work
 from ..recovery.caller import Caller
+from ..recovery.case import Terms
 from ..recovery.finals import call_final, list_final_calls
-from ..recovery.hangs import Terms
 from ..recovery.promise import Recovery, classify_recovery, find_crash_limit, find_damaged, find_deadline, measure_longest_outage
 from ..recovery.read_back import Unread, read_keys_back
 from ..scenario import Scenario, ScenarioHooks
@@ -212,7 +212,8 @@ class RecoveryPhase:
 
     def state_terms(self) -> Terms:
         """Return the facts that the check `NoHang` needs."""
-        return Terms(self.promise is not Recovery.POSSIBLE, self._find_deadline(), self.began, self._caught_up, self.unread.keys)
+        is_owed, may_restart = self.promise is not Recovery.POSSIBLE, self._scenario.clients_under_test is False
+        return Terms(is_owed, self._find_deadline(), self.began, self._caught_up, self.unread.keys, may_restart)
 
     def call_finals(self) -> None:
         """Call the final operations on the first client, once it is idle."""

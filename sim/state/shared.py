@@ -93,6 +93,12 @@ def _list_callbacks() -> Iterator[object]:
             yield value
 
 
+def _is_own_path(path: str) -> bool:
+    """Return True if the module that a dotted path begins with is the user's, and not installed."""
+    modules = [name for name in accumulate(path.split("."), "{}.{}".format) if name in sys.modules]
+    return bool(modules) and is_user_module(modules[-1]) and not _is_installed(modules[-1], sys.modules[modules[-1]])
+
+
 def _identify(change: Change) -> tuple[int, ...]:
     return id(change.holder), id(change.key), id(change.new)
 
@@ -123,6 +129,7 @@ class SharedState:
 
     Attributes:
         names: The attributes in which runs have changed something other than a cache, the user's first.
+        own_names: The part of `names` that is in the user's own modules.
     """
 
     def __init__(
@@ -141,6 +148,7 @@ class SharedState:
         self._depth = 0
         self._imported: list[tuple[str, object]] = []
         self.names: tuple[str, ...] = ()
+        self.own_names: tuple[str, ...] = ()
         modules = set()
         for root in roots:
             modules.add(find_module(root))
@@ -201,6 +209,7 @@ class SharedState:
             changes = [change for change in self.find_changes() if not _is_unavoidable(change) and not is_memo(change)]
             paths = [change.path for change in self._exclude_checks([change for change in changes if change.path not in self.names])]
             self.names = tuple(dict.fromkeys([*self.names, *paths]))
+            self.own_names = tuple(filter(_is_own_path, self.names))
         return self.names
 
     def _exclude_checks(self, changes: list[Change]) -> list[Change]:

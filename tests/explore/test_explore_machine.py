@@ -78,7 +78,7 @@ def test_a_correct_system_passes_with_as_many_schedules_as_asked_for() -> None:
     assert result.testsRun == 1
     pattern = r"12 schedules, [\d,]+ virtual seconds, [\d,]+ faults injected( \([\d,]+ effective\))?(, extra faults: [a-z -]+)?"
     assert re.fullmatch(pattern, options.notes["summary"])
-    assert "vacuous" not in options.notes
+    assert "doubts" not in options.notes
 
 
 @pytest.mark.medium
@@ -255,8 +255,8 @@ def test_a_test_in_which_nothing_succeeded_fails_and_says_so() -> None:
     assert re.search(
         r"NothingSucceededError: unknown \[nothing-ok\]: The system never served a client: none of \d+ operations was ok", told
     )
-    assert "No ask was ok" in options.notes["vacuous"]
-    assert "compromise-key was never injected" in options.notes["vacuous"]
+    assert "No ask was ok" in options.notes["doubts"]
+    assert "compromise-key was never injected" in options.notes["doubts"]
 
 
 @pytest.mark.slow

@@ -263,7 +263,7 @@ def test_each_rule_and_invariant_that_never_ran_is_named():
         def always(self):
             pass
 
-    vacuous = run_test(Idle, examples=5)["vacuous"]
+    vacuous = run_test(Idle, examples=5)["doubts"]
     assert re.findall(r"(\w+)\(\) never ran", vacuous) == ["at_the_leader"]
     with pytest.raises(ScenarioError, match="nemesis has no effect"):
         type("Chosen", (Steps,), {"nemesis": "poisson"})
@@ -274,7 +274,7 @@ def test_unknown_verdicts_are_reported_and_can_fail_the_test():
     class Unaudited(Correct):
         properties = (Durable("write", lambda operation: None),)
 
-    assert "Durable(write): " in run_test(machine(Unaudited), examples=2, seed=1)["unknown"]
+    assert "Durable(write): " in run_test(machine(Unaudited), examples=2, seed=1)["doubts"]
     assert "Durable(write): " in str(failure(machine(Unaudited, fail_on_unknown=True), UndecidedError, examples=2, seed=1))
 
 
@@ -491,7 +491,7 @@ def test_a_setting_that_cannot_apply_gets_a_warning(kind):
 
 @pytest.mark.medium
 def test_conditions_that_never_held_are_listed_and_can_fail_the_test():
-    assert 'The condition "a negative write arrives" never held.' in run_test(machine(Correct), examples=5)["vacuous"]
+    assert 'The condition "a negative write arrives" never held.' in run_test(machine(Correct), examples=5)["doubts"]
     for kind, options in ((machine(Correct, require_sometimes=True), {}), (Steps, {"require_sometimes": True})):
         assert '"a negative write arrives"' in str(failure(kind, NeverHeldError, examples=5, **options))
 

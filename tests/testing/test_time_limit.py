@@ -33,7 +33,7 @@ def explore(**given):
     kind, options = machine(Echo), ExploreOptions(**given)
     with use(options):
         kind.TestCase().runTest()
-    return kind.tally.schedules, options.notes.get("vacuous", "")
+    return kind.tally.schedules, options.notes.get("doubts", "")
 
 
 @pytest.fixture(autouse=True)

@@ -109,7 +109,7 @@ def test_a_property_that_could_not_have_failed_fails_the_test(scenario, message)
 
 @pytest.mark.medium
 def test_a_search_of_a_few_schedules_only_warns():
-    assert "Did you mean 'items'?" in explore(Typo, examples=3)["vacuous"]
+    assert "Did you mean 'items'?" in explore(Typo, examples=3)["doubts"]
 
 
 @pytest.mark.medium
@@ -124,7 +124,7 @@ def test_the_summary_counts_what_was_judged_and_names_a_property_that_judged_not
 
 @pytest.mark.medium
 def test_liveness_that_no_run_checked_is_named():
-    assert "Progress judged nothing: liveness" in explore(with_members(liveness=[Progress()]), budget="unlimited")["vacuous"]
+    assert "Progress judged nothing: liveness" in explore(with_members(liveness=[Progress()]), budget="unlimited")["doubts"]
 
 
 @pytest.mark.medium
@@ -153,7 +153,7 @@ def test_a_monitor_of_an_observation_that_healthy_hosts_never_make_only_warns():
     class Alarm(Own):
         observations = ("corrupted",)
 
-    assert explore(with_members(properties=[Alarm()]))["vacuous"].startswith("Own judged nothing.")
+    assert explore(with_members(properties=[Alarm()]))["doubts"].startswith("Own judged nothing.")
 
 
 @pytest.mark.medium
@@ -193,7 +193,7 @@ def test_a_script_gets_a_warning_outside_pytest_and_a_note_inside():
     options = ExploreOptions(clusters=[])
     with use(options), warnings.catch_warnings(action="error"), Cluster(Typo) as cluster:
         cluster.call("put", "x")
-    assert "Did you mean 'items'" in options.notes["vacuous"]
+    assert "Did you mean 'items'" in options.notes["doubts"]
 
 
 @pytest.mark.medium
@@ -201,7 +201,7 @@ def test_a_fault_kind_that_never_changed_anything_is_named():
     scenario = with_members(hosts={"db": store, "idle": store}, tolerates=2, faults=faults.slow_disks())
     notes = explore(scenario)
     assert "(0 effective)" in notes["summary"]
-    assert "but never changed anything" in notes["vacuous"]
+    assert "but never changed anything" in notes["doubts"]
 
 
 CHECK = NoDuplicates(observed="items")

@@ -8,7 +8,8 @@ The class of the error does not matter.  An error reports a timeout in these cas
 - It is raised directly after a timeout that does not raise, and depends only on that timeout's result.
 
 Any other error is a finding, such as a failed assertion or a bug in the code that cleans up after a timeout.  So is an error
-whose source is missing or has an unknown form.  If the form fits but code elsewhere may have decided, the answer is `PROBABLY`.
+whose source is missing or has an unknown form.  If the form fits but code elsewhere may have decided, as in a helper
+that the handler calls, the answer is `PROBABLY`.
 """
 
 from __future__ import annotations
@@ -49,9 +50,21 @@ def reports_forced_timeout(error: BaseException, log: ExpiryLog, time: float) ->
         return Answer.NO
     chain = list(_list_translations(error))
     answer = _judge_chain(chain, log, time)
+    if answer is Answer.NO and (handled := _find_handled(chain[-1])) is not None:
+        return min(reports_forced_timeout(handled, log, time), Answer.PROBABLY)
     if any(_may_hide_a_check(each) for each in chain):
         return min(answer, Answer.PROBABLY)
     return answer
+
+
+def _find_handled(error: BaseException) -> BaseException | None:
+    """Return the timeout that an error replaces by a `raise`, if a helper or a test of the timeout's own error has chosen that."""
+    handled, site = error.__context__, _find_site(error)
+    if not isinstance(handled, _TIMEOUTS) or site is None or isinstance(error, AssertionError):
+        return None
+    if not site.is_raise or (_has_passed(handled, site) and not site.tests_only_the_error):
+        return None
+    return handled
 
 
 def _judge_chain(chain: list[BaseException], log: ExpiryLog, time: float) -> Answer:

@@ -63,7 +63,7 @@ class GapFinder:
         self._has_collected |= any(isinstance(each, CollectionNoise) for each in record.noise)
 
     def list_doubts(self) -> list[Doubt]:
-        """Return a warning for each gap."""
+        """Return a doubt for each gap."""
         doubts = []
         if message := self._describe_overlap():
             doubts.append(Doubt("no-overlap", Severity.WARNING, message, "Let two threads or tasks run at once, in several runs."))
@@ -96,16 +96,16 @@ class GapFinder:
         if len(ordered) > _SHOWN:
             phrases.append(f"{len(ordered) - _SHOWN:,} more")
         message = f"Still unfinished when the test returned: {', '.join(phrases)}."
-        return [Doubt("unfinished-work", Severity.WARNING, message, "Join or await them, or their errors are missed.")]
+        return [Doubt("unfinished-work", Severity.WARNING, message, "Join or await them, or their later errors are missed.")]
 
     def list_unjudged(self) -> list[Doubt]:
-        """Return a warning if runs have ended with an error that may or may not just report a forced timeout."""
+        """Return a doubt if runs have ended with an error that may or may not just report a forced timeout."""
         if not self._unjudged:
             return []
         errors = ", ".join(name + self._describe_share(runs) for name, runs in sorted(self._unjudged.items()))
         message = f"Not judged, because the error may only report a timeout that was made to expire: {errors}."
         remedy = "Catch the error in the test and assert on the state, or make the timeout longer than a second."
-        return [Doubt("not-judged", Severity.WARNING, message, remedy)]
+        return [Doubt("not-judged", Severity.UNKNOWN, message, remedy)]
 
     def _describe_share(self, runs: int) -> str:
         return "" if runs == self._runs else f" in {runs:,} of {format_count(self._runs, 'run')}"

@@ -49,6 +49,21 @@ class RaiseSite:
         """Whether the error has arrived through an `await`."""
         return bool(self._nodes) and isinstance(self._nodes[0], ast.Await)
 
+    @property
+    def is_raise(self) -> bool:
+        """Whether the error comes from a `raise` statement."""
+        return bool(self._nodes) and isinstance(self._nodes[0], ast.Raise)
+
+    @property
+    def tests_only_the_error(self) -> bool:
+        """Whether every condition of its `except` clause names the caught error, as in `if isinstance(error, TimeoutError)`."""
+        handler = next((node for node in self._nodes if isinstance(node, ast.ExceptHandler)), None)
+        if handler is None:
+            return False
+        tests = [node.test for node in ast.walk(handler) if isinstance(node, ast.If)]
+        tests += [node.subject for node in ast.walk(handler) if isinstance(node, ast.Match)]
+        return all(any(isinstance(node, ast.Name) and node.id == handler.name for node in ast.walk(test)) for test in tests)
+
     def raises_class(self, kind: type) -> bool:
         """Return True for a `raise` statement that names this class.  A variable or a factory may choose the error by the state."""
         return bool(self._nodes) and isinstance(self._nodes[0], ast.Raise) and _name_callee(self._nodes[0].exc) == kind.__name__

@@ -1,9 +1,9 @@
 """Let the threads that outlive a marked test finish, as they would while pytest runs the next test.
 
-A thread that was told to stop may still have to sign off, for example from a registry that later tests wait for.  The run has been judged
-by then, so nothing that these threads do can fail it.  `unfinished.py` warns about that.
+A thread that was told to stop may still have to sign off, for example from a registry that later tests wait for.  Their failed assertions,
+and the exceptions of those that are not daemons, still fail the run.
 
-The time that they get is a guess.  It decides no verdict, because a search undoes their changes if a later run fails by them.
+The time that they get is a guess.  A search undoes their changes if a later run fails by them.
 """
 
 from __future__ import annotations

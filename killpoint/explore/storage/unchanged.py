@@ -173,6 +173,7 @@ def list_replay_doubts(filed: codec.Filed, record: Record, scenario: type[Scenar
         message += " No recorded circumstance differs."
         remedy = "The bug may still be there. Run `killpoint determinism` to look for a dependence on the real machine."
         remedy += " If a new file is the fix, delete the saved failure."
+        return [Doubt(_CODE, Severity.UNKNOWN, message, remedy)]  # nothing explains why the failure is gone
     return [Doubt(_CODE, Severity.WARNING, message, remedy)]
 
 

@@ -84,6 +84,7 @@ class Counts(msgspec.Struct):
         errors: The number of exceptions that did not end a program, by their handling and then by type and line.
         threaded_code: The number of runs that showed a fact about the code of threads, by `CodeUse` and then by package or host.
         shared_state: The attributes of shared modules that runs have changed.
+        own_shared_state: The part of those that is in the user's own modules.
         call_errors: For each operation that never succeeded, the number of calls that ended with each `Failed` or `Unknown` message.
         servers: For each real server, the number of runs in which a host sent it a request.
         unlimited: The number of faults that were injected in runs without a budget, by kind.
@@ -128,6 +129,7 @@ class Counts(msgspec.Struct):
     threaded_code: dict[str, dict[str, int]] = {}
     last_output: dict[str, str] = {}
     shared_state: list[str] = []
+    own_shared_state: list[str] = []
     call_errors: dict[str, dict[str, int]] = {}
     servers: dict[str, int] = {}
     unlimited: dict[str, int] = {}
@@ -260,7 +262,6 @@ class Counts(msgspec.Struct):
         is_serial = True
         running: dict[str | None, bool] = {}
         escaped: dict[str, int] = {}
-        forked: set[str | None] = set()
         seen = {f"kill point {name}" for name in record.statistics.boundaries}
         observed = set(self.observed)
         for event in filterfalse(is_revocation, record.history):
@@ -274,8 +275,6 @@ class Counts(msgspec.Struct):
                 _count(self.operations.setdefault(pending.pop(event.operation), {}), event.outcome.value)
             elif event.kind in ("start", "restart", "exit"):
                 running[event.host] = event.kind != "exit" or "error" in event.detail
-            elif event.kind in ("twin", "rollback"):  # such a host is right to stop
-                forked.add(event.host)
             elif event.kind == "escape":
                 escaped[f"{event.detail['what']} at {event.detail['where']}"] = 1
         self.observed = sorted(observed)
@@ -297,7 +296,7 @@ class Counts(msgspec.Struct):
             self.aims[aim] += aim in seen
         running |= dict.fromkeys(record.schedule.jobs or (), True)  # a job is meant to return
         for host in self.absent:
-            self.absent[host] += not running.get(host, True) and host not in forked
+            self.absent[host] += not running.get(host, True)
             if not running.get(host, True) and host not in self.last_output:
                 self._note_last_output(host, record)
         for boundary, crossed in record.statistics.boundaries.items():
@@ -305,6 +304,7 @@ class Counts(msgspec.Struct):
         for use, name in record.statistics.threaded_code:
             _count(self.threaded_code.setdefault(use.value, {}), name)
         self.shared_state = list(dict.fromkeys([*self.shared_state, *record.statistics.shared_state]))
+        self.own_shared_state = list(dict.fromkeys([*self.own_shared_state, *record.statistics.own_shared_state]))
         for name in record.statistics.servers:
             _count(self.servers, name, name not in record.statistics.unused_servers)
         self.failover = self.failover or record.failover
@@ -420,6 +420,7 @@ class Counts(msgspec.Struct):
         self.waive = sorted({*self.waive, *other.waive})
         self.liveness = list(dict.fromkeys([*self.liveness, *other.liveness]))
         self.shared_state = list(dict.fromkeys([*self.shared_state, *other.shared_state]))
+        self.own_shared_state = list(dict.fromkeys([*self.own_shared_state, *other.own_shared_state]))
         self.observed = sorted({*self.observed, *other.observed})
 
     def _has_violated(self, name: str) -> bool:

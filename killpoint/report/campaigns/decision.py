@@ -55,7 +55,7 @@ def decide(
     blocking = [doubt for doubt in remaining if doubt.prevents_pass(strict=strict or doubt.code in demanded)]
     if has_failed:
         status = Status.INVALID
-    elif blocking or any(doubt.code == "undecided" for doubt in remaining):
+    elif blocking:
         status = Status.UNKNOWN
     else:
         status = Status.VALID

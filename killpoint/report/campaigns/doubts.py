@@ -1,7 +1,7 @@
 """Find the doubts that the counts of a search give.
 
 A search can pass because it tested nothing, like a Jepsen test in which every request failed.  But a short search also misses things by
-chance.  So a doubt voids a check only once chance no longer explains it, and is a warning until then.
+chance.  So a doubt about something that never happened fails the test only once chance no longer explains it.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from .failover import find_failover_doubts
 from .key_use import find_key_doubts, find_unreadable_doubts
 from .threaded_code import find_code_doubts
 
-__all__ = ["OF_ONE_RUN", "SOON", "find_baseline_doubts", "find_call_doubts", "find_doubts", "find_event_doubts", "find_unmet_needs"]
+__all__ = ["FEW", "OF_ONE_RUN", "SOON", "find_baseline_doubts", "find_call_doubts", "find_doubts", "find_event_doubts", "find_unmet_needs"]
 
 SOON = 20
 """A search that fails within this many schedules gets no doubts about what it had no time to try."""
@@ -75,7 +75,7 @@ def find_doubts(counts: Counts) -> list[Doubt]:
         *find_failover_doubts(counts.failover),
         *find_error_doubts(counts.errors),
         *find_unreached_doubts(counts.unreached),
-        *find_shared_state_doubts(counts.shared_state),
+        *find_shared_state_doubts(counts.shared_state, counts.own_shared_state),
         *_check_verdicts(counts, is_void=not counts.has_ended_run),
         *_list_run_doubts(counts),
     ]
@@ -123,6 +123,11 @@ def _is_cut_short(counts: Counts) -> bool:
     return counts.schedules <= SOON and counts.has_failed
 
 
+def _weigh(*, is_beyond_chance: bool) -> Severity:
+    """Return the severity of a declared check that never happened."""
+    return Severity.UNKNOWN if is_beyond_chance else Severity.WARNING
+
+
 def _describe_share(runs: int, counts: Counts) -> str:
     return f"{runs:,} of {format_count(counts.schedules, 'run')}"
 
@@ -163,7 +168,11 @@ def _check_faults(counts: Counts) -> Iterator[Doubt]:
         if not injected and tried:
             problem = f"was never injected in {format_count(tried, 'attempt')}"
             is_proven = tried - idle.get("never-reached", 0) >= _MANY_ATTEMPTS
-            yield _doubt_fault(counts, "fault-never-injected", kind, problem, is_proven=is_proven)
+            doubt = _doubt_fault(counts, "fault-never-injected", kind, problem, is_proven=is_proven)
+            # A fault that has nothing to strike leaves nothing unchecked.  Runs over the budget have their own doubt.
+            if idle.get("nothing", 0) >= _MANY_INJECTIONS and not _lacks_subject(counts, kind):
+                doubt = msgspec.structs.replace(doubt, severity=Severity.UNKNOWN)
+            yield doubt
         elif _is_cut_short(counts):
             continue
         elif not injected:
@@ -221,26 +230,26 @@ def _check_budget(counts: Counts, kind: str, injected: int, allowed: int) -> Ite
         remedy = "Raise `tolerates`, or use the unlimited budget."
         if kind in ("twin", "disk-rollback", "disk-loss"):
             remedy += "  `max_faulty_hosts` limits it in every run."
-        yield Doubt("fault-over-budget", Severity.WARNING, message, remedy)
+        yield Doubt("fault-over-budget", _weigh(is_beyond_chance=refused >= _MANY_INJECTIONS), message, remedy, kind)
     elif _skips_liveness(counts):
         unless = " or changed nothing" if allowed else ""
         message = f"{kind} was always over budget in quorum-safe runs ({times}){unless}, so liveness was not checked under it."
         may_be_chance = allowed and refused < max(allowed, _MANY_ATTEMPTS)
-        yield Doubt("fault-over-budget", Severity.ADVICE if may_be_chance else Severity.WARNING, message, "Raise `tolerates`.")
+        severity = Severity.ADVICE if may_be_chance else _weigh(is_beyond_chance=refused >= _MANY_INJECTIONS and not allowed)
+        yield Doubt("fault-over-budget", severity, message, "Raise `tolerates`.", kind)
 
 
 def _check_operations(counts: Counts) -> Iterator[Doubt]:
     if counts.dead is not None and not _is_cut_short(counts):
         yield Doubt("nothing-ok", Severity.UNKNOWN, counts.dead, _SEE_ERRORS)
     if counts.needs_calls and not counts.operations:
-        yield Doubt("no-calls", Severity.WARNING, "No operation was called.", "Add an @operation with a positive weight.")
+        yield Doubt("no-calls", Severity.UNKNOWN, "No operation was called.", "Add an @operation with a positive weight.")
     for function, outcomes in sorted(counts.operations.items()):
         if outcomes.get("ok") or _is_cut_short(counts):
             continue
         code = "write-never-ok" if function in (counts.writers or ()) else "operation-never-ok"
         if calls := sum(outcomes.values()):
-            is_void = code == "write-never-ok" and _is_beyond_chance(counts, calls)
-            severity = Severity.UNKNOWN if is_void else Severity.WARNING
+            severity = _weigh(is_beyond_chance=_is_beyond_chance(counts, calls))
             yield Doubt(code, severity, f"No {function} was ok of {calls:,}.", _SEE_ERRORS, function)
         else:
             yield Doubt(code, Severity.WARNING, f"No {function} was ok: it was never called.", "Run more schedules, or raise its weight.")
@@ -261,9 +270,9 @@ def _check_workload(counts: Counts) -> Iterator[Doubt]:
 
 
 def _is_beyond_chance(counts: Counts, calls: int) -> bool:
-    """Return True if bad luck cannot explain that a write has failed in all of its `calls`."""
+    """Return True if bad luck cannot explain that an operation has failed in all of its `calls`."""
     if any(counts.operations.get(name, {}).get("ok") for name in counts.writers or ()):
-        # A write such as `cas` or `cancel` succeeds only after the right other write, so it needs more evidence.
+        # A call such as `cas` or `get` may succeed only after the right write, so it needs more evidence.
         return counts.schedules >= FEW and calls >= _MANY_CALLS
     if counts.schedules >= FEW:
         return calls >= FAILURE_LIMIT
@@ -281,8 +290,8 @@ def _check_hosts(counts: Counts) -> Iterator[Doubt]:
             message = f"{host} was not running at the end of {_describe_share(runs, counts)}: its program had returned."
             if host in counts.last_output:
                 message += f"  Its last output: {clean(counts.last_output[host], 200)}"
-            remedy = "Let it keep serving.  If it is a job, name it in `versions`, with a program that returns too."
-            yield Doubt("host-exited", Severity.WARNING, message, remedy, host)
+            remedy = "Let it keep serving.  If it is a job of a release, name it in `release_jobs`."
+            yield Doubt("host-exited", Severity.UNKNOWN, message, remedy, host)
     for place, runs in sorted(counts.escapes.items()):
         message = f"Hosts reached the real world in {_describe_share(runs, counts)}: {place}."
         yield Doubt("escape", Severity.WARNING, message, "Replace the call, or runs may not replay.", place)
@@ -301,7 +310,12 @@ def _check_names(counts: Counts) -> Iterator[Doubt]:
     for name, schedules in counts.nemeses.items():
         if not schedules:
             remedy = "`killpoint nemeses SCENARIO` shows whether it applies."
-            yield Doubt("nemesis-unused", Severity.WARNING, f"The nemesis {clean(name, 40)} drew no schedule.", remedy)
+            yield Doubt(
+                "nemesis-unused",
+                _weigh(is_beyond_chance=counts.schedules > SOON),
+                f"The nemesis {clean(name, 40)} drew no schedule.",
+                remedy,
+            )
 
 
 def _check_verdicts(counts: Counts, *, is_void: bool = False) -> Iterator[Doubt]:
@@ -323,12 +337,12 @@ def _check_verdicts(counts: Counts, *, is_void: bool = False) -> Iterator[Doubt]
         elif name in counts.judged and undecided >= FEW and not verdicts.get("valid"):
             yield Doubt("never-decided", Severity.UNKNOWN, message, "Remove the cause: no run decided this property.", name)
         else:
-            yield Doubt("undecided", Severity.WARNING, message, f"Remove the cause to decide {_describe_share(undecided, counts)}.", name)
+            yield Doubt("undecided", Severity.UNKNOWN, message, f"Remove the cause to decide {_describe_share(undecided, counts)}.", name)
 
 
 def find_unmet_needs(counts: Counts) -> Iterator[Doubt]:
     """Yield a doubt for each property with a need that no run met."""
-    severity = Severity.UNKNOWN if counts.schedules >= FEW else Severity.WARNING
+    severity = _weigh(is_beyond_chance=counts.schedules >= FEW)
     for message in describe_unmet(counts.judged, counts.operations, counts.observed):
         yield Doubt("need-unmet", severity, message, "Provide it, or remove the property.")
 
@@ -342,8 +356,8 @@ def _check_properties(counts: Counts) -> Iterator[Doubt]:
             yield Doubt("combination-untested", Severity.WARNING, message, "Provide it, or waive this if the system rules it out.", name)
         if judged.count and judged.writes == 0:
             is_certain = counts.schedules >= FEW or counts.writers == []
-            severity = Severity.UNKNOWN if is_certain and not judged.is_preset else Severity.WARNING
+            severity = _weigh(is_beyond_chance=is_certain and not judged.is_preset)
             message = f"{clean(name, 80)} saw only the initial state: no write was ever called."
             yield Doubt("never-written", severity, message, "Add a write, or check that it has its @operation.")
     for message in describe_idle(counts.judged):
-        yield Doubt("judged-nothing", Severity.WARNING, message, _MORE)
+        yield Doubt("judged-nothing", _weigh(is_beyond_chance=counts.schedules >= FEW), message, _MORE)

@@ -17,6 +17,9 @@ __all__ = ["Gap", "describe_gaps", "doubt_gaps", "encode_gaps", "find_gaps", "li
 _LISTED = 6
 """The most checks that are named for one reason.  JSON has them all."""
 
+_BEYOND_CHANCE = 20
+"""If so many runs have tried a check in vain, and none has judged it, a longer search would not judge it either."""
+
 _OLDER = skip("an older version of Killpoint stored the runs", "Begin the search again.", warn_after=None)
 _UNLIMITED = skip("liveness is checked only in quorum-safe runs", "Use the quorum-safe budget.", code="judged-nothing")
 
@@ -37,8 +40,10 @@ def list_unjudged(ledger: Ledger, runs: int) -> Iterator[Gap]:
             continue
         mark = account.example or otherwise or (_OLDER if ledger.runs < runs else UNMARKED)
         evidence = account.suspect if account.skipped else max(runs, 1)
-        is_proven = mark.warn_after is not None and evidence >= mark.warn_after
-        yield Gap(check, mark, Severity.WARNING if is_proven else Severity.ADVICE)
+        if mark.warn_after is None or evidence < mark.warn_after:
+            yield Gap(check, mark, Severity.ADVICE)
+        else:
+            yield Gap(check, mark, Severity.UNKNOWN if account.suspect >= _BEYOND_CHANCE else Severity.WARNING)
 
 
 def find_gaps(counts: Counts) -> list[Gap]:

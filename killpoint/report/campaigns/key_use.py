@@ -40,4 +40,4 @@ def find_unreadable_doubts(runs: int, example: str) -> list[Doubt]:
         return []
     problem = f"In {format_count(runs, 'run')}, an acknowledged key could not be read after recovery, while other keys could"
     remedy = "To fail such a run, return None for a missing key, or add Progress() to `liveness`."
-    return [Doubt("unreadable-key", Severity.WARNING, f"{problem} ({clean(example, 200)}).  Its data may be lost.", remedy)]
+    return [Doubt("unreadable-key", Severity.UNKNOWN, f"{problem} ({clean(example, 200)}).  Its data may be lost.", remedy)]

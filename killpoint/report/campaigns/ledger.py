@@ -102,9 +102,11 @@ def collect_marks(record: Record) -> dict[str, Mark]:
 
 
 def find_excuses(record: Record) -> Iterator[Doubt]:
-    """Yield advice if a stall was excused in the run, so that the user can replay it and disagree."""
+    """Yield a doubt if a stall was excused in the run.  It is only advice if the scenario's promises excuse it."""
     mark = record.marks.get(RECOVERY)
-    if mark is not None and mark.is_excuse:
+    if mark is not None and mark.is_unanswered:
+        yield Doubt("excused-stall", Severity.UNKNOWN, f"The faults are not to blame, but {mark.reason}.", mark.remedy)
+    elif mark is not None and mark.is_excuse:
         yield Doubt("excused-stall", Severity.ADVICE, f"A stall was excused: {mark.reason}.", mark.remedy)
 
 

@@ -32,12 +32,12 @@ def _list_names(names: Sequence[str]) -> str:
     return join_first([clean(name, 100) for name in names], _SHOWN)
 
 
-def find_shared_state_doubts(names: Sequence[str]) -> list[Doubt]:
-    """Return a warning that names the shared attributes that runs have changed, if there are any."""
+def find_shared_state_doubts(names: Sequence[str], own: Sequence[str] = ()) -> list[Doubt]:
+    """Return a doubt that names the shared attributes that runs have changed.  Those in the user's `own` modules fail the test."""
     if not names:
         return []
-    message = f"Runs changed {_list_names(names)}, which all hosts share and no kill resets.  This can hide bugs."
-    return [Doubt("shared-state", Severity.WARNING, message, _ADVICE)]
+    message = f"Runs changed {_list_names(own or names)}, which all hosts share and no kill resets.  This can hide bugs."
+    return [Doubt("shared-state", Severity.UNKNOWN if own else Severity.WARNING, message, _ADVICE)]
 
 
 def shared_cause_lines(cause: SharedStateCause | None) -> list[str]:

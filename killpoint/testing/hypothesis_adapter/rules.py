@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import dataclasses
+import inspect
+from collections import Counter
 from collections.abc import Callable, Sequence
+from functools import cache, wraps
 from typing import Any, NamedTuple, TypeAlias
 
 import hypothesis
@@ -32,15 +35,49 @@ def is_rule_or_invariant(member: object) -> bool:
     return any(hasattr(member, mark) for mark in MARKS)
 
 
+def separate_names(kind: type[RuleBasedStateMachine]) -> Any:
+    """Name the rules and invariants that share a `__name__` after their attributes, and return Hypothesis's set-up of the class.
+
+    Saved steps find a rule by that name.  Rules from one factory, and lambdas, would all have the same.
+    """
+    setup = kind.setup_state()
+    counts = Counter(each.function.__name__ for each in (*setup.rules, *setup.initializers, *setup.invariants))
+    if counts.total() == len(counts):
+        return setup
+    for name, member in inspect.getmembers(kind):
+        for mark in MARKS[:-1]:  # the last one has preconditions
+            declared = getattr(member, mark, None)
+            if declared is not None and counts[declared.function.__name__] > 1 and declared.function.__name__ != name:
+                object.__setattr__(declared, "function", _rename(declared.function, name))  # an invariant is frozen
+    return setup
+
+
+def _rename(function: Function, name: str) -> Function:
+    @wraps(function)
+    def renamed(*arguments: object, **keywords: object) -> object:
+        __tracebackhide__ = True
+        return function(*arguments, **keywords)
+
+    renamed.__name__ = name
+    return renamed
+
+
+@cache
+def inherits_settings() -> bool:
+    """Return True if Hypothesis lets the `TestCase` of a machine inherit from its parent's."""
+    child: Any = type("Child", (RuleBasedStateMachine,), {})
+    return RuleBasedStateMachine.TestCase in child.TestCase.__bases__
+
+
 def list_rule_signatures(kind: type[RuleBasedStateMachine]) -> list[tuple[str, list[str]]]:
     """Return the name and the argument names of each rule and `@initialize` rule, sorted."""
-    setup = kind.setup_state()
+    setup = separate_names(kind)
     return sorted((each.function.__name__, sorted(each.arguments)) for each in (*setup.rules, *setup.initializers))
 
 
 def list_initializers(kind: type[RuleBasedStateMachine]) -> list[str]:
     """Return the names of the `@initialize` rules."""
-    return [each.function.__name__ for each in kind.setup_state().initializers]
+    return [each.function.__name__ for each in separate_names(kind).initializers]
 
 
 def wrap_rules(machine: RuleBasedStateMachine, wrap: Callable[[Function], Function]) -> None:
@@ -52,7 +89,7 @@ def wrap_rules(machine: RuleBasedStateMachine, wrap: Callable[[Function], Functi
 
 def list_functions(kind: type[RuleBasedStateMachine]) -> list[Function]:
     """Return the function of each `@rule` and `@invariant`."""
-    setup = kind.setup_state()
+    setup = separate_names(kind)
     return [each.function for each in setup.rules] + [each.function for each in setup.invariants]
 
 

@@ -6,12 +6,15 @@ from collections.abc import Callable
 from functools import wraps
 from typing import Any
 
+from hypothesis.stateful import RuleBasedStateMachine
+
 from ...explore.catalog import reference_to
 from ...report.campaigns.stats import Tally
 from ...sim.apps.shared_state import add_machine
 from ...sim.scenario import Scenario, ScenarioError
 from ...sim.scenario.validation import first_scenario_problem
 from ...sim.schedule import QUORUM_SAFE, UNLIMITED
+from ..hypothesis_adapter.rules import inherits_settings
 from .cases.case import MachineTestCase
 from .cases.function_style import offer_machine
 from .cases.misplaced import refuse_misplaced_checks
@@ -40,7 +43,7 @@ class BaseMachine(MachineCore):
             cls.teardown = _then_finish(cls.teardown)  # type: ignore[method-assign, assignment]
         if is_users(cls.__init__):
             cls.__init__ = _require_base_init(cls.__init__)  # type: ignore[method-assign]
-        case = type(f"Test{cls.__name__}", (MachineTestCase,), {"killpoint_machine": cls, "__module__": cls.__module__})
+        case = type(f"Test{cls.__name__}", _list_parent_cases(cls), {"killpoint_machine": cls, "__module__": cls.__module__})
         cls.TestCase = case  # type: ignore[assignment]  # replaces Hypothesis's descriptor
         if not hasattr(cls, "scenario"):  # a base for other machines
             return
@@ -64,6 +67,21 @@ class BaseMachine(MachineCore):
     @classmethod
     def _kp_make_source(cls) -> MachineSource:
         return MachineSource(cls, cls)
+
+
+def _list_parent_cases(cls: type[BaseMachine]) -> tuple[type, ...]:
+    """Return the bases of a machine's `TestCase`, through which it inherits settings wherever Hypothesis's machines do."""
+    if not inherits_settings():
+        return (MachineTestCase,)
+    parents: list[Any] = []
+    for base in cls.__bases__:
+        if not issubclass(base, RuleBasedStateMachine) or not is_users(base):
+            continue
+        if issubclass(base, BaseMachine):
+            parents.append(base.TestCase)
+        elif base.TestCase.settings is not RuleBasedStateMachine.TestCase.settings:
+            parents.insert(0, type("Settings", (), {"settings": base.TestCase.settings}))
+    return (*parents, MachineTestCase)
 
 
 def _require_base_init(init: Callable[..., None]) -> Callable[..., None]:

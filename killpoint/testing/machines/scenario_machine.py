@@ -124,7 +124,7 @@ def machine(
         examples: The number of schedules, instead of the profile's.
         nemesis: A nemesis, or names separated by commas, instead of the scenario's.
         require_sometimes: Fail the test if a `host.sometimes` condition holds in no run.
-        fail_on_unknown: Fail the test if a property's verdict is `unknown` in any run.
+        fail_on_unknown: Fail the test if a property's verdict is `unknown` in any run, even if the scenario waives that.
 
     Raises:
         ScenarioError: the scenario is malformed, or has no such mutant or budget.

@@ -31,7 +31,10 @@ def run_thread(machine: Machine, public: threading.Thread, run: Callable[[], obj
         if machine.handle is not handle or watchdog.has_interrupted(world):
             raise
         if world.errors.is_closed and not isinstance(error, KeyboardInterrupt):
-            return
+            # Python would have ended a daemon at its exit, and the test's fixtures have closed the connections of all threads.
+            if is_among(error, world.errors.tolerated) or (public.daemon and not isinstance(error, AssertionError)):
+                return
+            world.errors.reopen()
         if world.config.threads_must_return:
             raise
         if REFUSAL_MARK in vars(error) or not is_among(error, world.errors.tolerated):

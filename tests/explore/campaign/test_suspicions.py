@@ -25,7 +25,7 @@ from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.explore.support.time_limits import TimeLimit
 from killpoint.properties._support.interruption import check_watcher
 from killpoint.sim.base.doubts import Doubt, Severity
-from killpoint.sim.recovery import availability, hangs
+from killpoint.sim.recovery import availability, hangs, paces
 from killpoint.sim.session import run
 from killpoint.sim.session.recovery_phase import RecoveryPhase
 from killpoint.sim.workload.storms import StormError
@@ -35,9 +35,9 @@ from killpoint.testing.machines.search.failed_run import FailedRun
 pytestmark = pytest.mark.medium
 
 PHASES = {
-    "probes": ("Dead", "NoHang", hangs.HangCheck, "_call_overtime", lambda *_arguments: True),
-    "control-run": ("Dead", "NoHang", hangs, "call_control_rounds", lambda *_arguments: True),
-    "replay": ("HalfDead", "NoHang", hangs.HangCheck, "_probe", lambda check, caller, _events: caller is not check._caller),
+    "probes": ("Dead", "NoHang", paces, "at_times", lambda *_arguments: True),
+    "control-run": ("Dead", "NoHang", hangs, "_run_control", lambda *_arguments: True),
+    "replay": ("HalfDead", "NoHang", hangs, "_call_rounds", lambda case, caller, *_others: caller is not case.caller),
     "catch-up": ("Behind", "Converges", RecoveryPhase, "recover", lambda phase: phase._header.catch_up),
     "lasting-fault": ("Unavailable", "Available", availability._Check, "_ask_all_hosts", lambda _check: True),
 }
@@ -202,7 +202,7 @@ def test_a_storm_ends_its_suspicion(monkeypatch, capsys):
 
     noted, note = [], Suspicions.note
     monkeypatch.setattr(Suspicions, "note", lambda self, suspicion: noted.append(suspicion) or note(self, suspicion))
-    monkeypatch.setattr(hangs, "call_control_rounds", storm)
+    monkeypatch.setattr(hangs, "_run_control", storm)
     explore(capsys, "Dead", "--examples=1")
     assert noted[0] is not None
     assert noted[-1] is None
@@ -249,7 +249,7 @@ def test_a_schedule_with_a_secret_is_named_but_not_saved(monkeypatch):
         raise KeyboardInterrupt
 
     notes = {}
-    monkeypatch.setattr(hangs, "call_control_rounds", interrupt)
+    monkeypatch.setattr(hangs, "_run_control", interrupt)
     with pytest.raises(KeyboardInterrupt):
         run_test(machine(type("Keyed", (systems.Dead,), {"settings": {"key": ("",)}}), nemesis=pass_secret), notes=notes)
     assert "The schedule is not saved: its schedule holds the value of $API_KEY" in read_doubt(notes)["remedy"]

@@ -13,8 +13,8 @@ from killpoint.explore.findings import finding
 from killpoint.explore.shrink import Shrinker, runner, shrink
 from killpoint.explore.support.time_limits import TimeLimit
 from killpoint.properties import Durable
+from killpoint.sim.recovery import judge
 from killpoint.sim.recovery.caller import Caller
-from killpoint.sim.recovery.hangs import HangCheck
 from killpoint.sim.session import run
 
 
@@ -84,7 +84,7 @@ def test_one_fault_among_thirty_is_isolated_in_twenty_runs(at):
 
 
 def test_the_candidates_of_a_crash_are_not_probed_for_hangs(monkeypatch):
-    monkeypatch.setattr(HangCheck, "__init__", lambda *_: pytest.fail("a candidate was probed"))
+    monkeypatch.setattr(judge, "_open_case", lambda *_: pytest.fail("a candidate was probed"))
     assert shrink(Shelf, fail(*ADDS[:3], kill(0.25), UNLUCKY)).actions == 2
 
 

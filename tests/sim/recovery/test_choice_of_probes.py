@@ -10,9 +10,11 @@ from sim_worlds import open_world
 from killpoint import Scenario, any_key, operation
 from killpoint.properties import Operation, Outcome
 from killpoint.sim.recovery.caller import Caller, Result
-from killpoint.sim.recovery.control import Excuses, list_changes
+from killpoint.sim.recovery.comparison import compare
+from killpoint.sim.recovery.control import list_changes
 from killpoint.sim.recovery.probes import Probes
-from killpoint.sim.recovery.rounds import Rounds
+from killpoint.sim.recovery.rounds import Round, Rounds
+from killpoint.sim.recovery.table import Table
 
 
 class Store(Scenario):
@@ -39,9 +41,9 @@ def test_a_failed_probe_is_contested_unless_it_never_worked_and_fails_alike_with
     call = put("k1", Outcome.OK if has_worked else Outcome.INFO)
     probes = Probes(Store.operations(), [call])
     probe = probes.copy(call)
-    faulty = SimpleNamespace(results=[Result(probe, Outcome.INFO, "stuck")], is_dead=False)
-    excuses = Excuses(errors={("put", "stuck" if has_same_error else "busy")})
-    assert excuses.list_contested(faulty, probes, []) == ([probe] if has_worked or not has_same_error else [])
+    errors = "stuck", "stuck" if has_same_error else "busy"
+    faulty, control = (Table((Round([Result(probe, Outcome.INFO, error)]),)) for error in errors)
+    assert compare(faulty, control).list_contested([probe.identity] * has_worked) == ([probe] if has_worked or not has_same_error else [])
 
 
 @pytest.mark.parametrize(("work", "is_complete"), [(10, False), (10_000, True)])
@@ -52,7 +54,7 @@ def test_a_wait_ends_early_if_it_costs_more_than_its_work(work, is_complete):
             await trio.sleep(1)
 
     with open_world(ticks) as world, world.drive:
-        caller = Caller(world, SimpleNamespace(operations={}), None, list)
+        caller = Caller(world, SimpleNamespace(operations={}), list)
         assert caller.wait(100, work) is is_complete
         assert (world.now == 100) is is_complete
 

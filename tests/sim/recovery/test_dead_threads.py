@@ -105,9 +105,9 @@ def kill_store(program, store=answer, *, owes_recovery=True):
     [(with_threads, style) for style in ("plain", "one of two", "lazy")]
     + [(with_tasks, style) for style in ("plain", "one of two", "logged", "dropped")],
 )
-def test_a_lost_worker_is_a_warning_with_its_traceback(program, style):
+def test_a_lost_worker_is_unknown_with_its_traceback(program, style):
     [doubt] = kill_store(partial(program, style)).doubts
-    assert (doubt.code, doubt.severity) == ("thread-died", "warning")
+    assert (doubt.code, doubt.severity) == ("thread-died", "unknown")
     assert "`poll` of front died" in doubt.message
     assert "in poll > RequestTimeoutError" in doubt.message
 

@@ -8,7 +8,6 @@ import trio
 from hypothesis import strategies as st
 
 from killpoint import Failed, Scenario, ScenarioError, Schedule, Unknown, any_key, faults, operation, unique
-from killpoint.explore.campaign.coverage import make_empty_tally
 from killpoint.report.campaigns.stats import Tally
 from killpoint.sim.base.marks import HELD, RECOVERY
 from killpoint.sim.recovery import caller
@@ -147,10 +146,6 @@ def test_probes_that_time_out_do_not_prolong_a_short_deadline():
 def test_a_wrong_deadline_is_refused(seconds):
     with pytest.raises(ScenarioError, match="`recovery_time` is a number of virtual seconds"):
         play(in_memory, recovery_time=seconds)
-
-
-def test_an_older_scenario_may_have_a_method_named_like_the_deadline():
-    assert play(after_restart("done"), recovery_time=lambda self: "mine").status == "valid"
 
 
 def test_a_lost_key_fails_although_writing_it_again_would_work():
@@ -415,15 +410,6 @@ def test_an_operation_that_waits_for_new_work_catches_a_dead_worker():
 
     assert play(serve).status == "valid"
     assert play(serve, complete=complete).failure.reason.startswith("complete(job=...) got only errors")
-
-
-@pytest.mark.medium
-@pytest.mark.parametrize("code", ["stuck-clients", "stuck-operation"])
-def test_a_retired_code_waives_its_successor(code):
-    scenario = type("Store", (Store,), {"hosts": {"db": after_restart("refused", verbs=["put"])}, "waive": [code]})
-    tally = make_empty_tally(scenario)
-    tally.add(run(Schedule("Store", 0, (PUT, KILL), budget="unlimited"), scenario))
-    assert "stuck-operation" in [doubt.code for doubt in tally.waived]
 
 
 def test_the_loser_of_two_calls_with_unknown_outcomes_is_excused():

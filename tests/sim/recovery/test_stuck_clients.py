@@ -5,7 +5,7 @@ import trio
 
 from killpoint import Call, Failed, Inject, Scenario, Schedule, Unknown, faults, operation, unique
 from killpoint.properties import Available
-from killpoint.sim.recovery.hangs import HangCheck
+from killpoint.sim.recovery.case import Case
 from killpoint.sim.session import run
 
 pytestmark = pytest.mark.medium
@@ -146,6 +146,6 @@ def test_the_stack_of_a_client_costs_no_call(monkeypatch):
     schedule = Schedule("any", 0, (Call(0.1, "c1", "query"), KILL), budget="unlimited")
     assert run(schedule, Stuck).failure.evidence.frames
     with_stacks = times.copy()
-    monkeypatch.setattr(HangCheck, "_keep_late_stacks", lambda *_: None)
+    monkeypatch.setattr(Case, "keep_late_stacks", lambda *_: None)
     assert not run(schedule, Stuck).failure.evidence.frames
     assert times == with_stacks * 2

@@ -25,7 +25,7 @@ from ....report.campaigns.stats import Tally
 from ....report.formatting import format_count
 from ....sim.base.user_errors import AuthorError
 from ....sim.record import Record
-from ...doubts import list_failing, make_doubt_error, note_doubts
+from ...doubts import list_failing, list_undecided, make_doubt_error, note_doubts
 from ...errors import NotDeterministicError, PropertyFailedError
 from ...guard_warnings import warn_about_guards
 from ...hypothesis_adapter.internals import require_internals
@@ -160,7 +160,8 @@ def _explore(kind: type[MachineCore], config: Config, regressions: Regressions) 
         if not reporter.unsaved:
             regressions.remember(failed)
         return failed
-    failing = list_failing(tally.doubts, config.options, fail_on_unknown=kind.fail_on_unknown, require_sometimes=kind.require_sometimes)
+    failing = list_failing(tally.doubts, config.options, require_sometimes=kind.require_sometimes)
+    failing += list_undecided(tally, config.options, fail_on_unknown=kind.fail_on_unknown)
     if not failing:
         return None
     return make_doubt_error(failing, [*_describe_calls(kind, config, tally), f"Tried:    {reporter.tried}", f"Seed:     {progress.again}"])

@@ -9,8 +9,8 @@ from ....properties.verdict import Status, Verdict
 from ....sim.schedule import Schedule
 from ....sim.session import Player
 from ...hypothesis_adapter.rules import Invariant
-from ..runs.invariant_inputs import Inputs, find_inputs
 from ..runs.members import list_user_rules
+from .model_use import reads_model
 from .step_player import StepPlayer
 
 __all__ = ["ALL_INVARIANTS", "ActionPlayer"]
@@ -39,7 +39,7 @@ class ActionPlayer(StepPlayer):
     def _is_wanted(self, invariant: Invariant, /) -> bool:
         if not self._has_rules:
             return True
-        return self._has_ended and Inputs.MODEL not in find_inputs(self._machine, invariant)
+        return self._has_ended and not reads_model(self._machine, invariant)
 
     def end(self, recover: Callable[[], None]) -> None:
         """Run the recovery phase.  A `teardown` without its model only cleans up, when the run is closed."""

@@ -20,6 +20,7 @@ from ....explore.campaign.finish import FAULT_FREE, finish_run, label_run, mark_
 from ....explore.nemeses.base import NemesisLike
 from ....explore.support.options import current
 from ....report.campaigns.stats import Tally
+from ....sim.base.doubts import list_waived
 from ....sim.base.hypothesis_constants import exclude_own_constants
 from ....sim.base.marks import HELD
 from ....sim.record import Record
@@ -30,7 +31,7 @@ from ....sim.session import run as run_schedule
 from ...cluster import Cluster
 from ...errors import PropertyFailedError, is_failure
 from ...hypothesis_adapter.examples import DrawWatcher
-from ...hypothesis_adapter.rules import list_strategies, postpone_initializers, wrap_rules
+from ...hypothesis_adapter.rules import list_strategies, postpone_initializers, separate_names, wrap_rules
 from ...refusals import describe_uncaught
 from .following import Follower
 from .link import Guide, Link, RunDeferred
@@ -45,6 +46,11 @@ exclude_own_constants()
 
 __tracebackhide__ = True  # pytest shows the user's frames only
 
+_NOT_REPEATED = (
+    "The same steps had passed in an earlier run, so the failure depends on state outside the machine.  "
+    'If that is intended, add `waive = ["rule-not-repeated"]` to the scenario.'
+)
+
 
 class MachineCore(RuleBasedStateMachine):
     """A state machine in which each example is one run of a `Cluster`.
@@ -55,7 +61,7 @@ class MachineCore(RuleBasedStateMachine):
         budget: `"quorum-safe"` or `"unlimited"`.  Each run draws one if this is None.
         examples: The number of schedules, instead of the profile's.
         require_sometimes: Fail the test if a `host.sometimes` condition holds in no run.
-        fail_on_unknown: Fail the test if a property's verdict is `unknown` in any run.
+        fail_on_unknown: Fail the test if a property's verdict is `unknown` in any run, even if the scenario waives that.
         tally: The counts of the latest test.
         failing: The unshrunk failing run of the latest test, if Killpoint's shrinker took it.
     """
@@ -76,6 +82,7 @@ class MachineCore(RuleBasedStateMachine):
     _kp_machine_run: ClassVar[Link | None] = None
 
     def __init__(self) -> None:
+        separate_names(type(self))
         super().__init__()
         self._kp_cluster: Cluster | None = None
         self._kp_follower: Follower | None = None
@@ -101,6 +108,7 @@ class MachineCore(RuleBasedStateMachine):
     def _kp_change_class(self, kind: type[MachineCore]) -> None:
         """Take the rules of a subclass, before the first step."""
         self.__class__ = kind
+        separate_names(kind)
         RuleBasedStateMachine.__init__(self)
         self._kp_set_up_rules()
 
@@ -211,9 +219,7 @@ class MachineCore(RuleBasedStateMachine):
     def _kp_attach(self, cluster: Cluster) -> None:
         self._kp_cluster = cluster
         self._kp_log.session = cluster._kp_session
-        is_own = self.scenario is getattr(type(self), "scenario", None)  # `__init__` may have chosen another
-        standard = self._kp_find_drawn_scenario() if is_own else self.scenario
-        self._kp_recovery = RecoveryCheck(self, cluster, self._kp_log, standard.mutant(self.mutant))
+        self._kp_recovery = RecoveryCheck(self, cluster, self._kp_log)
 
     def _kp_check_recovery(self) -> None:
         """Check the invariants, and keep their failure until the session has ended."""
@@ -231,8 +237,6 @@ class MachineCore(RuleBasedStateMachine):
     def _kp_finish_run(self) -> None:
         if self._kp_guide is not None:
             self._kp_guide.close()
-        if self._kp_cluster is not None:
-            self._kp_recovery.note_teardown()
         if self._kp_end_replay is not None:
             if sys.exception() in (None, self._kp_outer_error):
                 self._kp_end_replay()
@@ -336,9 +340,11 @@ class MachineCore(RuleBasedStateMachine):
         else:
             check = self._kp_log.name_check(error) or WHOLE_MACHINE
             if self._kp_guide is not None and self._kp_guide.has_only_repeated(self._kp_log):
-                state.stop_repeating(check)
-                self._kp_failure = UnsatisfiedAssumption()
-                return
+                if "rule-not-repeated" in list_waived(self.scenario.waive):
+                    state.stop_repeating(check)
+                    self._kp_failure = UnsatisfiedAssumption()
+                    return
+                error.add_note(_NOT_REPEATED)
             violation = make_violation(session, error, check, len(session.world.event_log.history))
             record = msgspec.structs.replace(record, verdicts=(violation, *record.verdicts))
         if self.cluster._kp_record is None:
@@ -355,8 +361,7 @@ def _count_calls(function: Callable[..., Any]) -> Callable[..., Any]:
     @wraps(function)
     def wrapped(self: Any, /, **arguments: object) -> Any:
         state = getattr(self, "_kp_machine_run", None)  # a mixin's rules may also serve a machine without Killpoint
-        if state is not None and is_users(function) and function.__name__ != self._kp_opening_rule:
-            state.count_call(function.__name__)
+        is_counted = state is not None and is_users(function) and function.__name__ != self._kp_opening_rule
         try:
             if not isinstance(self, MachineCore) or not is_users(function):
                 return function(self, **arguments)
@@ -369,6 +374,12 @@ def _count_calls(function: Callable[..., Any]) -> Callable[..., Any]:
             if not hasattr(error, "__notes__"):  # an invariant can run inside a rule
                 error.add_note(describe_uncaught(function.__name__, error))
             raise
+        except UnsatisfiedAssumption:
+            is_counted = False  # the rest of its body has not run
+            raise
+        finally:
+            if state is not None and is_counted:
+                state.count_call(function.__name__)
 
     wrapped.is_counted = True  # type: ignore[attr-defined]
     return wrapped

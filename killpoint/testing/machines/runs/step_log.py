@@ -45,7 +45,6 @@ class StepLog:
         self._first_variables: list[int] = []
         self._draws: list[Draw] = []
         self._idle_since = 0.0
-        self._entered_at = 0, 0.0
         self._is_in_rule = False
         self.is_busy = False
         self.made: set[int] = set()
@@ -86,8 +85,6 @@ class StepLog:
         """Attribute the actions, notes and exception of the block to the user's method `name`."""
         was_busy, self.is_busy = self.is_busy, True
         first, began = self.locate()
-        if not was_busy:
-            self._entered_at = first, began
         self.evaluated.add(name)
         try:
             with forward_notes(), pause_allowance():
@@ -104,10 +101,6 @@ class StepLog:
                 self.acting.add(name)
             if self._is_in_rule and not was_busy:
                 self._end_rule()
-
-    def has_acted(self) -> bool:
-        """Return True if the user's method that is running has made an action or let time pass."""
-        return self.is_busy and self._entered_at != self.locate()
 
     def _end_rule(self) -> None:
         self._is_in_rule = False

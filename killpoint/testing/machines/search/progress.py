@@ -16,6 +16,7 @@ from ....explore.support.throttle import LOG_INTERVAL, PYTEST_INTERVAL
 from ....explore.support.time_limits import TimeLimit
 from ....properties._support.interruption import check_watcher
 from ....report.campaigns.checked import describe_guesses, describe_judged
+from ....report.campaigns.doubts import FEW
 from ....report.campaigns.failover import describe_failover
 from ....report.campaigns.stats import Tally
 from ....report.campaigns.threaded_code import describe_slow_starts
@@ -230,8 +231,9 @@ class Progress:
             tally.checks.owe(f"{name}()", skip("see rule-never-ran", code=""))
             tally.checks.mark(f"{name}()", HELD, runs)
             if not runs:
-                remedy = "Check its precondition and its bundles."
-                tally.given_doubts.append(Doubt("rule-never-ran", Severity.WARNING, f"{name}() never ran.", remedy))
+                severity = Severity.UNKNOWN if tally.schedules >= FEW else Severity.WARNING
+                remedy = "Check its precondition, its bundles and its calls of `assume`."
+                tally.given_doubts.append(Doubt("rule-never-ran", severity, f"{name}() never ran.", remedy, name))
         tally.given_doubts += check_sought_names(self.sought, tally.observed, self._scenario)
         if self._is_out_of_time():
             message = f"Only {tally.schedules:,} of the usual {length.least:,} schedules ran within the time limit of {length.limit:g} s."

@@ -105,7 +105,7 @@ class MachineRun:
         self.is_unrepeatable = True
         message = f"{check} failed before any fault, in steps that had passed in an earlier run, so the rules got faults only between them."
         if self.progress is not None:
-            self.progress.add_doubts([Doubt("rule-not-repeated", Severity.ADVICE, message, "Keep all state in the machine.")])
+            self.progress.add_doubts([Doubt("rule-not-repeated", Severity.UNKNOWN, message, "Keep all state in the machine.")])
 
     def build_test(self, chosen: settings, seed: int = 0) -> Callable[[], None]:
         """Return the Hypothesis test of one batch."""

@@ -1,12 +1,11 @@
-"""Find what an invariant may read, from the names in its code and in the functions that it names.
+"""Find the invariants that read a machine's model, from the names in their code and in the functions that they name.
 
-Names mostly overestimate the inputs, which leaves a failure unjudged, with a doubt.  They miss a model outside the program, such as a file.
+Only the replay of a file without steps needs this, because it cannot run the rules that fill the model.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from enum import Flag, auto
 from inspect import unwrap
 from types import FunctionType, MethodType, ModuleType
 from typing import Any
@@ -18,22 +17,9 @@ from ....sim.cpython.names import list_names
 from ....sim.state import is_library
 from ....sim.state.references import find_closure, find_globals, is_user_code, walk
 from ...hypothesis_adapter.rules import Invariant, find_rule
-from .members import is_users, list_user_rules
+from ..runs.members import is_users, list_user_rules
 
-__all__ = ["Inputs", "find_inputs", "is_stateless"]
-
-
-class Inputs(Flag):
-    """The inputs of an invariant, apart from the history."""
-
-    MODEL = auto()
-    """Data that the user's rules or `teardown` can change."""
-    FAULTS = auto()
-    """The hosts that are down or paused, or the cut links."""
-    STATE = auto()
-    """The hosts' observations or files, or the time."""
-    PREDICTION = auto()
-    """The hosts' observations or files, together with the history or with data from an earlier check."""
+__all__ = ["reads_model"]
 
 
 class _Code:
@@ -98,33 +84,17 @@ def _list_namespaces(owner: object) -> list[Mapping[str, object]]:
     return [vars(base) for base in kind.__mro__ if _is_followed(base.__module__)]
 
 
-def find_inputs(machine: RuleBasedStateMachine, invariant: Invariant) -> Inputs:
-    """Return what an invariant and its preconditions may read.  Cost: about a millisecond."""
+def reads_model(machine: RuleBasedStateMachine, invariant: Invariant) -> bool:
+    """Return True if an invariant or its preconditions may read data that the user's rules can change.  Cost: about a millisecond."""
     kind = type(machine)
     code = _Code(machine, [invariant.function, *invariant.preconditions])
     attributes = code.used & vars(machine).keys()
-    inputs = Inputs(0)
     writers = [find_rule(machine, name).function for name in list_user_rules(kind)]
     if is_users(kind.teardown):
         writers.append(kind.teardown)
-    if writers:
-        rules = _Code(machine, writers)
-        shared = (code.used & rules.assigned) | (code.mutable & rules.mutable)
-        held = (attributes & code.mutable) | (code.used & {"bundle"})  # a rule may reach these under another name
-        if is_users(kind.teardown):  # it may delete the file behind a constant path
-            held |= attributes
-        if held or shared:
-            inputs |= Inputs.MODEL
-    if code.used & {"down", "paused", "cuts"}:
-        inputs |= Inputs.FAULTS
-    if code.used & {"observed", "find", "files", "now"}:
-        inputs |= Inputs.STATE
-        if attributes or code.used & {"history", "graph"}:
-            inputs |= Inputs.PREDICTION
-    return inputs
-
-
-def is_stateless(machine: RuleBasedStateMachine, invariant: Invariant) -> bool:
-    """Return True if an invariant assigns no attribute or outer variable, and reaches no mutable data."""
-    code = _Code(machine, [invariant.function])
-    return not code.assigned and not code.mutable
+    rules = _Code(machine, writers)
+    shared = (code.used & rules.assigned) | (code.mutable & rules.mutable)
+    held = (attributes & code.mutable) | (code.used & {"bundle"})  # a rule may reach these under another name
+    if is_users(kind.teardown):  # it may delete the file behind a constant path
+        held |= attributes
+    return bool(held or shared)

@@ -1,0 +1,54 @@
+"""A marked test keeps the errors of its late threads, and is never blamed for translating a forced timeout."""
+
+import pytest
+
+pytest_plugins = ["pytester"]
+pytestmark = pytest.mark.medium
+
+LATE = """
+import threading, time
+import pytest
+
+@pytest.mark.killpoint(examples=3)
+def test_it():
+    def work():
+        time.sleep(0.1)
+        raise {error}("planted")
+    threading.Thread(target=work, daemon={daemon}).start()
+"""
+
+TRANSLATED = """
+import asyncio
+import pytest
+
+def translate(error):
+    if isinstance(error, TimeoutError):
+        raise RuntimeError("slow") from error
+    raise error
+
+@pytest.mark.killpoint(examples=50)
+async def test_it():
+    try:
+        await asyncio.wait_for(asyncio.gather(asyncio.sleep(0.05), asyncio.sleep(0.05)), 0.5)
+    except Exception as error:
+        {handler}
+"""
+
+
+@pytest.mark.parametrize(
+    ("error", "daemon", "fails"),
+    [("AssertionError", False, True), ("AssertionError", True, True), ("KeyError", False, True), ("KeyError", True, False)],
+)
+def test_the_exception_of_a_thread_that_was_not_joined_fails(pytester, error, daemon, fails):
+    pytester.makepyfile(LATE.format(error=error, daemon=daemon))
+    result = pytester.runpytest_subprocess()
+    result.assert_outcomes(failed=int(fails), passed=int(not fails))
+    assert ("planted" in result.stdout.str()) == fails
+
+
+@pytest.mark.parametrize("handler", ["translate(error)", "if isinstance(error, TimeoutError): raise RuntimeError('slow')"])
+def test_a_translated_timeout_is_unknown(pytester, handler):
+    pytester.makepyfile(TRANSLATED.format(handler=handler))
+    result = pytester.runpytest_subprocess("--killpoint-seed=1")
+    result.assert_outcomes(failed=1)
+    assert "unknown [not-judged]" in result.stdout.str()
