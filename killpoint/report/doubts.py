@@ -52,6 +52,6 @@ def describe_waived(doubts: Collection[Doubt]) -> str:
     return f"Waived: {', '.join(list_codes(doubts))}" if doubts else ""
 
 
-def make_stale_doubt(message: str) -> Doubt:
-    """Return the doubt about a saved schedule that passes, but no longer tests its failure."""
-    return Doubt("stale-schedule", Severity.UNKNOWN, message, "Replace or delete the file.")
+def make_stale_doubt(message: str, *, is_regression: bool) -> Doubt:
+    """Return the doubt about a saved schedule that passes, but no longer tests its failure.  A regression file is a declared check."""
+    return Doubt("stale-schedule", Severity.UNKNOWN if is_regression else Severity.WARNING, message, "Replace or delete the file.")

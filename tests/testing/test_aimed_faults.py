@@ -118,7 +118,7 @@ def test_the_counts_do_not_depend_on_the_jobs(tmp_path):
 
 
 @pytest.mark.smoke
-def test_a_rule_that_cannot_run_twice_gives_a_doubt_and_no_failure(tmp_path):
+def test_a_rule_that_cannot_run_twice_fails_unless_that_is_waived(tmp_path, monkeypatch):
     taken = set()
 
     class Forgetful(Saver):
@@ -129,7 +129,12 @@ def test_a_rule_that_cannot_run_twice_gives_a_doubt_and_no_failure(tmp_path):
             taken.add(name)
             super().save(1)
 
-    assert "rule-not-repeated" in str(search(Forgetful, tmp_path))
+    with pytest.raises(AssertionError, match="the name is taken") as raised:
+        search(Forgetful, tmp_path / "first")
+    assert '`waive = ["rule-not-repeated"]`' in "".join(raised.value.__notes__)
+    taken.clear()
+    monkeypatch.setattr(Forgetful.scenario, "waive", [*Forgetful.scenario.waive, "rule-not-repeated"])
+    assert "rule-not-repeated" in search(Forgetful, tmp_path / "second")["waived"]
 
 
 @pytest.mark.nightly

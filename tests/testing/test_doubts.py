@@ -64,7 +64,7 @@ def list_codes(doubts):
 
 @pytest.mark.medium
 def test_a_write_that_never_succeeds_fails_the_test_and_shows_its_error():
-    with pytest.raises(UntestedError, match=r"(?s)unknown \[write-never-ok\]: No place was ok.*waive=.*status 403"):
+    with pytest.raises(UntestedError, match=r"(?s)unknown \[write-never-ok\]: No place was ok.*waive = .*status 403"):
         explore(Refusing, 10)
 
 
@@ -73,7 +73,7 @@ def test_a_write_that_never_succeeds_fails_the_test_and_shows_its_error():
     [(2, 99, 0, "valid"), (3, 30, 0, "unknown"), (50, 9, 0, "valid"), (10, 10, 0, "unknown"), (10, 29, 1, "valid"), (10, 30, 1, "unknown")],
 )
 def test_bad_luck_does_not_void_a_write(schedules, calls, other, status):
-    operations = {"cas": {"fail": calls}, "write": {"ok": other}, "read": {"ok": 1}, "get": {"fail": 99}}
+    operations = {"cas": {"fail": calls}, "write": {"ok": other}, "read": {"ok": 1}}
     assert Tally(schedules=schedules, operations=operations, writers=["cas", "write"]).status == status
 
 
@@ -100,16 +100,16 @@ def test_an_object_that_is_only_read_is_in_doubt(prop, function, argument, sever
     assert {doubt.code: doubt.severity for doubt in tally.doubts}.get("never-written") == severity
 
 
-@pytest.mark.parametrize(("valid", "codes"), [(0, ["never-decided"]), (1, [])])
+@pytest.mark.parametrize(("valid", "codes"), [(0, ["never-decided"]), (1, ["undecided"])])
 def test_a_property_that_no_run_decides_is_void(valid, codes):
-    tally = Tally(schedules=11, judged={"P": p.Judged(1, "read")}, properties={"P": {"unknown": 10, "valid": valid}})
+    tally = Tally(schedules=11, needs_calls=False, judged={"P": p.Judged(1, "read")}, properties={"P": {"unknown": 10, "valid": valid}})
     assert [doubt.code for doubt in tally.blocking] == codes
 
 
 @pytest.mark.medium
 def test_missing_faults_and_properties_fail_only_a_strict_test():
     assert explore(Bare) == ["no-faults", "no-properties"]
-    with pytest.raises(UntestedError, match=r'waive=\["no-faults", "no-properties"\]'):
+    with pytest.raises(UntestedError, match=r'waive = \["no-faults", "no-properties"\]'):
         explore(Bare, strict=True)
 
 

@@ -193,7 +193,7 @@ def test_the_correct_store_passes_with_hand_overs_and_both_kinds_of_keys_and_its
 @pytest.mark.medium
 def test_drawn_faults_obey_the_budget(records):
     class Safe(Steps):
-        scenario = type("Fragile", (Store,), {"tolerates": 0})
+        scenario = type("Fragile", (Store,), {"tolerates": 0, "waive": ["fault-over-budget"]})
         budget = "quorum-safe"
         inject_background = None
 

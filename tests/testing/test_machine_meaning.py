@@ -4,13 +4,11 @@ import json
 import random
 import re
 import shutil
-import sys
 import textwrap
 from contextlib import suppress
 from datetime import date
 from decimal import Decimal
 from enum import Enum
-from importlib.util import module_from_spec, spec_from_file_location
 from pathlib import Path
 from unittest import SkipTest
 
@@ -357,30 +355,16 @@ ORACLE = Oracle()
         lambda state: read_size(state) == sum(call.function == "put" for call in state.cluster.history.operations),
     ],
 )
-def test_a_model_that_misses_the_final_operation_gets_only_advice(holds):
+def test_a_model_that_misses_the_final_operation_fails_unless_that_is_waived(holds, monkeypatch):
     class Modelled(Filling):
         @invariant()
         def agrees(self):
             assert holds(self)
 
-    assert "invariant-in-recovery" in check(Modelled, {"strict": True}, max_examples=4)["doubts"]
-
-
-def test_a_model_that_an_installed_helper_reads_gets_only_advice(tmp_path, monkeypatch):
-    path = tmp_path / "site-packages" / "oracles.py"
-    path.parent.mkdir()
-    path.write_text("def agrees(state):\n    return len(state.cluster.history.operations) == state.count\n")
-    spec = spec_from_file_location("oracles", path)
-    oracles = module_from_spec(spec)
-    monkeypatch.setitem(sys.modules, "oracles", oracles)
-    spec.loader.exec_module(oracles)
-
-    class Modelled(Filling):
-        @invariant()
-        def agrees(self):
-            assert oracles.agrees(self)
-
-    assert "invariant-in-recovery" in check(Modelled, {"strict": True}, max_examples=4)["doubts"]
+    with monkeypatch.context() as patch:
+        patch.setattr(Modelled.scenario, "waive", [*Modelled.scenario.waive, "invariant-in-recovery:agrees"])
+        assert "invariant-in-recovery" in check(Modelled, {"strict": True}, max_examples=4)["waived"]
+    assert "agrees() failed in the recovery phase" in fail(Modelled, max_examples=4)
 
 
 def test_an_invariant_makes_no_call_in_the_recovery_phase():

@@ -270,12 +270,16 @@ def test_each_rule_and_invariant_that_never_ran_is_named():
 
 
 @pytest.mark.medium
-def test_unknown_verdicts_are_reported_and_can_fail_the_test():
+def test_an_unknown_verdict_fails_unless_it_is_waived_and_the_test_accepts_that():
     class Unaudited(Correct):
         properties = (Durable("write", lambda operation: None),)
 
-    assert "Durable(write): " in run_test(machine(Unaudited), examples=2, seed=1)["doubts"]
-    assert "Durable(write): " in str(failure(machine(Unaudited, fail_on_unknown=True), UndecidedError, examples=2, seed=1))
+    class Waiving(Unaudited):
+        waive = ("undecided",)
+
+    assert "Durable(write): " in str(failure(machine(Unaudited), UndecidedError, examples=2, seed=1))
+    assert "undecided" in run_test(machine(Waiving), examples=2, seed=1)["waived"]
+    assert "Durable(write): " in str(failure(machine(Waiving, fail_on_unknown=True), UndecidedError, examples=2, seed=1))
 
 
 @pytest.mark.parametrize(
@@ -491,7 +495,7 @@ def test_a_setting_that_cannot_apply_gets_a_warning(kind):
 
 @pytest.mark.medium
 def test_conditions_that_never_held_are_listed_and_can_fail_the_test():
-    assert 'The condition "a negative write arrives" never held.' in run_test(machine(Correct), examples=5)["doubts"]
+    assert "a negative write arrives" in run_test(machine(Correct), examples=5)["doubts"]
     for kind, options in ((machine(Correct, require_sometimes=True), {}), (Steps, {"require_sometimes": True})):
         assert '"a negative write arrives"' in str(failure(kind, NeverHeldError, examples=5, **options))
 

@@ -41,13 +41,13 @@ def test_a_waiver_with_a_subject_leaves_the_other_subjects(waiver, left):
 
 
 def test_an_undecided_run_makes_a_search_unknown_unless_that_is_waived():
-    doubts = [make_doubt("warning", "undecided")]
+    doubts = [make_doubt("unknown", "undecided")]
     assert (decide((), doubts).status, decide((), doubts, waive=["undecided"]).status) == ("unknown", "valid")
 
 
-@pytest.mark.parametrize(("setting", "code"), [("fail_on_unknown", "undecided"), ("require_sometimes", "condition-never-held")])
+@pytest.mark.parametrize(("setting", "code"), [("require_sometimes", "condition-never-held")])
 def test_a_setting_of_the_machine_or_of_the_session_makes_one_warning_fail(setting, code):
-    doubts = [make_doubt("warning", each) for each in ("undecided", "condition-never-held", "escape")]
+    doubts = [make_doubt("warning", each) for each in ("condition-never-held", "escape")]
     assert list_failing(doubts, ExploreOptions()) == []
     assert [doubt.code for doubt in list_failing(doubts, ExploreOptions(), **{setting: True})] == [code]
     assert [doubt.code for doubt in list_failing(doubts, ExploreOptions(**{setting: True}))] == [code]
@@ -78,7 +78,9 @@ def test_a_check_that_ends_in_doubt_is_not_judged(finding):
 
 @pytest.mark.parametrize(("schedules", "status"), [(9, "valid"), (10, "unknown")])
 def test_one_unmet_need_leaves_a_property_unjudged_and_voids_ten_schedules(schedules, status):
-    tally = Tally(schedules=schedules, judged={"P": Judged(1, "read", (Need("a read", met=True), Need("a write", met=False)))})
+    tally = Tally(
+        schedules=schedules, needs_calls=False, judged={"P": Judged(1, "read", (Need("a read", met=True), Need("a write", met=False)))}
+    )
     assert tally.status == status
     assert "Not judged: P" in tally.describe_gaps()
 

@@ -129,7 +129,9 @@ def test_liveness_that_no_run_checked_is_named():
 
 @pytest.mark.medium
 def test_the_summary_lists_logged_exceptions():
-    assert explore(with_members(verb="gett"))["errors"].startswith(f"Logged: KeyError at {__file__}:")
+    assert explore(with_members(verb="gett", waive=["operation-never-ok", "excused-stall"]))["errors"].startswith(
+        f"Logged: KeyError at {__file__}:"
+    )
 
 
 class Own:
@@ -149,11 +151,11 @@ class Own:
 
 
 @pytest.mark.medium
-def test_a_monitor_of_an_observation_that_healthy_hosts_never_make_only_warns():
+def test_a_monitor_of_an_observation_that_healthy_hosts_never_make_only_warns_in_a_short_search():
     class Alarm(Own):
         observations = ("corrupted",)
 
-    assert explore(with_members(properties=[Alarm()]))["doubts"].startswith("Own judged nothing.")
+    assert explore(with_members(properties=[Alarm()]))["doubts"].count("Own judged nothing.") == 1
 
 
 @pytest.mark.medium

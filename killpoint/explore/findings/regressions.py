@@ -56,7 +56,9 @@ class Judgement(NamedTuple):
     problem: str | None
 
 
-def judge_replay(filed: codec.Filed, record: Record, scenario: type[Scenario], subject: str, stale: str | None) -> Judgement:
+def judge_replay(
+    filed: codec.Filed, record: Record, scenario: type[Scenario], subject: str, stale: str | None, *, is_regression: bool = False
+) -> Judgement:
     """Judge the run of a file.  A pass shows a fix only if the schedule still tests its failure, and every property was decided."""
     doubts = list_replay_doubts(filed, record, scenario, subject)
     undecided = (each for each in record.verdicts if each.status is Status.UNKNOWN)
@@ -65,7 +67,7 @@ def judge_replay(filed: codec.Filed, record: Record, scenario: type[Scenario], s
     if problem is None:
         return Judgement(HELD, doubts, None)
     if "stale-schedule" not in list_waived(scenario.waive):
-        doubts.insert(0, make_stale_doubt(f"{subject}: {problem}"))
+        doubts.insert(0, make_stale_doubt(f"{subject}: {problem}", is_regression=is_regression))
     return Judgement(skip("the file is stale" if stale else "its run is unknown", code=""), doubts, problem)
 
 
@@ -83,6 +85,9 @@ class SavedFailure:
     Raises:
         ScheduleError: The file is not a schedule of the scenario.
     """
+
+    is_regression = False
+    """Whether the user keeps the file in the corpus."""
 
     def __init__(
         self,
@@ -133,7 +138,8 @@ class SavedFailure:
 
     def judge(self, problem: str | None = None) -> Judgement:
         """Return what a run without a failure has shown.  `problem` is the caller's own reason why the file is stale."""
-        return judge_replay(self.filed, self.record, self._scenario, clean(str(self.path), 1000), problem or self.stale)
+        subject = clean(str(self.path), 1000)
+        return judge_replay(self.filed, self.record, self._scenario, subject, problem or self.stale, is_regression=self.is_regression)
 
     def try_nearby(self, folder: Path, name: str, stop: Callable[[], bool], search: NearbySearch | None = None) -> None:
         """Try nearby timings if the saved failure passes.  The first that fails in any way is saved, and becomes `record` and `path`.
@@ -266,6 +272,7 @@ def saved_failures(
     for path in dict.fromkeys(originals):
         with suppress(codec.ScheduleError):  # it may have been deleted
             saved = SavedFailure(path, scenario, "Has failed before", shrunk=False, execute=execute, stop=stop)
+            saved.is_regression = True
             if not stop() and saved.record.failure is not None:
                 yield saved
 

@@ -360,4 +360,4 @@ def _check_properties(counts: Counts) -> Iterator[Doubt]:
             message = f"{clean(name, 80)} saw only the initial state: no write was ever called."
             yield Doubt("never-written", severity, message, "Add a write, or check that it has its @operation.")
     for message in describe_idle(counts.judged):
-        yield Doubt("judged-nothing", _weigh(is_beyond_chance=counts.schedules >= FEW), message, _MORE)
+        yield Doubt("judged-nothing", _weigh(is_beyond_chance=counts.schedules > SOON), message, _MORE)

@@ -93,6 +93,12 @@ def list_functions(kind: type[RuleBasedStateMachine]) -> list[Function]:
     return [each.function for each in setup.rules] + [each.function for each in setup.invariants]
 
 
+def list_guarded(kind: type[RuleBasedStateMachine]) -> set[str]:
+    """Return the names of the rules and invariants that have a precondition or need a bundle."""
+    setup = separate_names(kind)
+    return {each.function.__name__ for each in (*setup.rules, *setup.invariants) if each.preconditions or getattr(each, "bundles", ())}
+
+
 def has_invariants(kind: type[RuleBasedStateMachine]) -> bool:
     """Return True if a machine has an `@invariant`."""
     return bool(kind.setup_state().invariants)

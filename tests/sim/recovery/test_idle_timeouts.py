@@ -98,9 +98,9 @@ def test_one_error_after_each_silence_does_not_excuse_a_broken_server(idle):
         pytest.param(lambda host, count: host.incarnation == 1 and count < 70, id="sold out"),
     ],
 )
-def test_a_call_that_ends_under_traffic_too_is_not_judged(answers, is_tested):
+def test_a_call_that_ends_under_traffic_too_is_no_violation(answers, is_tested):
     record = play(reconnects=True, answers=answers, clients_under_test=is_tested)
     assert (record.status, list(record.doubts)) == PASS
     mark = record.marks[RECOVERY]
-    assert (mark.status, mark.is_excuse) == ("unknown", True)
-    assert mark.reason.startswith("query got no answer after the faults")
+    assert mark.is_unanswered
+    assert "query() keeps ending with" in mark.reason

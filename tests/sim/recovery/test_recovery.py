@@ -162,7 +162,7 @@ def test_only_a_recovery_without_an_excuse_is_marked_as_plainly_held():
     assert play(after_restart("done")).marks[RECOVERY] == HELD
     mark = play(in_memory, Call(0.0, "c1", "get", {"key": "k9"}), KILL).marks[RECOVERY]
     assert (mark.status, mark.is_excuse) == ("valid", True)
-    assert mark.reason == "calls of get also go wrong without faults (ending with: status 404)"
+    assert mark.reason == "a call gets no answer even without faults (get(key='k9') keeps ending with: status 404)"
 
 
 def test_recovery_is_not_judged_if_every_operation_may_block():
@@ -237,14 +237,14 @@ def test_a_broken_key_fails_beside_honest_errors_of_the_same_operation():
     assert play(serve, PUT, *reads, **members).failure.reason.startswith("get(key='k1') got only errors")
 
 
-def test_honest_errors_do_not_wait_for_the_deadline():
+def test_honest_refusals_do_not_wait_for_the_deadline():
     times = []
 
     async def serve(host):
         while True:
             message = await host.receive()
             times.append(host.world.now)
-            message.reply("status 404" if message.body == ("get", "k9") else "done")
+            message.reply("refused" if message.body == ("get", "k9") else "done")
 
     assert summarize(play(serve, PUT, Call(0.5, "c1", "get", {"key": "k9"}), KILL)) == ("valid", [])
     assert max(times) < 10

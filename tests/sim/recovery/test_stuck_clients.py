@@ -43,23 +43,26 @@ def test_a_client_under_test_must_recover_without_a_restart(declared, error):
     assert summarize(play_session(error=error, renews=True, **declared)) == PASS
 
 
-@pytest.mark.parametrize("declared", [{}, {"is_shared": True, "clients_under_test": False}])
-def test_other_clients_get_a_warning_with_the_setting_and_the_first_call(declared):
-    record = play_session(Call(2.0, "c2", "query"), Call(3.0, "c2", "query"), **declared)
+def test_a_scenario_may_declare_that_its_clients_need_a_restart():
+    record = play_session(Call(2.0, "c2", "query"), is_shared=True, clients_under_test=False)
+    assert (record.status, record.doubts) == ("valid", ())
+
+
+def test_other_clients_get_a_doubt_with_the_setting_and_the_first_call():
+    record = play_session(Call(2.0, "c2", "query"), Call(3.0, "c2", "query"))
     assert summarize(record) == WARNING
     assert "query() by c2 was the first to fail for good, at 2.000 s" in record.doubts[0].message
-    assert "`clients_under_test = True`" in record.doubts[0].remedy
-
-
-@pytest.mark.parametrize("name", ["clients_under_test", "client_under_test", "hosts_under_test"])
-@pytest.mark.parametrize("own", [2, ["c1"], lambda self: True])
-def test_a_member_of_the_user_is_not_the_setting(name, own):
-    assert summarize(play_session(Call(2.0, "c2", "query"), **{name: own})) == WARNING
+    assert "`clients_under_test = False`" in record.doubts[0].remedy
 
 
 @pytest.mark.parametrize(
     ("is_tested", "moves", "status", "text"),
-    [(True, False, "invalid", "ask keeps asking n1"), (False, False, "unknown", "clients_under_test"), (True, True, "valid", "")],
+    [
+        (True, False, "invalid", "ask keeps asking n1"),
+        (None, False, "unknown", "clients_under_test"),
+        (False, False, "valid", ""),
+        (True, True, "valid", ""),
+    ],
 )
 def test_a_client_under_test_must_leave_a_dead_host(is_tested, moves, status, text):
     class Trio(Scenario):

@@ -10,7 +10,7 @@ from ....sim.schedule import Schedule
 from ....sim.session import Player
 from ...hypothesis_adapter.rules import Invariant
 from ..runs.members import list_user_rules
-from .model_use import reads_model
+from ..runs.model_use import reads_model
 from .step_player import StepPlayer
 
 __all__ = ["ALL_INVARIANTS", "ActionPlayer"]

@@ -362,6 +362,7 @@ def _count_calls(function: Callable[..., Any]) -> Callable[..., Any]:
     def wrapped(self: Any, /, **arguments: object) -> Any:
         state = getattr(self, "_kp_machine_run", None)  # a mixin's rules may also serve a machine without Killpoint
         is_counted = state is not None and is_users(function) and function.__name__ != self._kp_opening_rule
+        is_rejected = False
         try:
             if not isinstance(self, MachineCore) or not is_users(function):
                 return function(self, **arguments)
@@ -375,11 +376,11 @@ def _count_calls(function: Callable[..., Any]) -> Callable[..., Any]:
                 error.add_note(describe_uncaught(function.__name__, error))
             raise
         except UnsatisfiedAssumption:
-            is_counted = False  # the rest of its body has not run
+            is_rejected = True  # the rest of its body has not run
             raise
         finally:
             if state is not None and is_counted:
-                state.count_call(function.__name__)
+                state.count_call(function.__name__, is_rejected=is_rejected)
 
     wrapped.is_counted = True  # type: ignore[attr-defined]
     return wrapped

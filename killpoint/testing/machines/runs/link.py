@@ -84,8 +84,8 @@ class Link(Protocol):
     def stop_repeating(self, check: str) -> None:
         """Give no further example a guide, because a check has failed in steps that have passed before."""
 
-    def count_call(self, name: str) -> None:
-        """Count a call of a rule or an invariant."""
+    def count_call(self, name: str, *, is_rejected: bool) -> None:
+        """Count a call of a rule or an invariant, which `assume` may have rejected."""
 
     def count_run(self, record: Record, sought: Iterable[str], doubts: Iterable[Doubt]) -> None:
         """Count a finished run, with the names that it has passed to `find`."""

@@ -11,6 +11,7 @@ from ....sim.base.doubts import Doubt, Severity, list_waived
 from ...cluster import Cluster, ReadOnlyAction
 from ...errors import is_failure
 from ...hypothesis_adapter.rules import Invariant, list_due_invariants
+from .model_use import is_stateless
 from .step_log import StepLog
 
 __all__ = ["RecoveryCheck"]
@@ -41,7 +42,7 @@ class RecoveryCheck:
         self._checked_at = position
         for invariant in filter(is_wanted, list_due_invariants(self._machine)):
             # An invariant is stopped at its first action, which could leave its model half updated.
-            if invariant.function.__name__ not in self._log.acting:
+            if invariant.function.__name__ not in self._log.acting or is_stateless(self._machine, invariant):
                 self._check_one(invariant)
 
     def _check_one(self, invariant: Invariant) -> None:

@@ -29,6 +29,7 @@ from ....sim.record import Record
 from ....sim.scenario import Scenario
 from ...cluster import find_reference
 from ...doubts import note_doubts, open_suspicions, save_doubts
+from ...hypothesis_adapter.rules import list_guarded
 from ...hypothesis_adapter.statistics import Statistics
 from ...observed_names import check_sought_names
 from ...summary import escape_line
@@ -55,6 +56,7 @@ class BatchCounts(NamedTuple):
     runs: list[tuple[Tally, str]]
     doubts: list[Doubt]
     rule_calls: Counter[str]
+    guarded: set[str]
     sought: set[str]
     statistics: Statistics
     costs: dict[str, list[float]]
@@ -87,6 +89,8 @@ class Progress:
         self.batch_end = 0
         """The number of schedules at the end of the current batch.  Repeating a batch needs its full size."""
         self.rule_calls: Counter[str] = Counter(dict.fromkeys(list_user_checks(config.source.kind), 0))
+        self.guarded = list_guarded(config.source.kind)
+        """The rules and invariants that a precondition, a bundle or `assume` may keep from running.  Others are missed only by chance."""
         """How often each of the user's rules and invariants has run."""
         self.sought: set[str] = set()
         """The names that rules and invariants have passed to `find`."""
@@ -154,6 +158,7 @@ class Progress:
             self._add_run(alone, digest)
         self.add_doubts(counts.doubts)
         self.rule_calls.update(counts.rule_calls)
+        self.guarded |= counts.guarded
         self.sought |= counts.sought
         self.state.deferred |= counts.deferred
         self.results.update(counts.results)
@@ -231,7 +236,7 @@ class Progress:
             tally.checks.owe(f"{name}()", skip("see rule-never-ran", code=""))
             tally.checks.mark(f"{name}()", HELD, runs)
             if not runs:
-                severity = Severity.UNKNOWN if tally.schedules >= FEW else Severity.WARNING
+                severity = Severity.UNKNOWN if name in self.guarded and tally.schedules >= FEW else Severity.WARNING
                 remedy = "Check its precondition, its bundles and its calls of `assume`."
                 tally.given_doubts.append(Doubt("rule-never-ran", severity, f"{name}() never ran.", remedy, name))
         tally.given_doubts += check_sought_names(self.sought, tally.observed, self._scenario)
@@ -282,5 +287,5 @@ class WorkerProgress(Progress):
     def collect(self) -> BatchCounts:
         """Return the argument for the test's `merge`."""
         costs = {} if self._timer is None else self._timer.costs
-        checks = self._doubts, self.rule_calls, self.sought
+        checks = self._doubts, self.rule_calls, self.guarded, self.sought
         return BatchCounts(self._runs, *checks, self.statistics, costs, self.state.deferred, self.results, self.suspicions.hand_over())

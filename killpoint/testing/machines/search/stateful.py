@@ -128,9 +128,13 @@ class MachineRun:
             schedule = log.complete(log.session.schedule, self.source.register(WHOLE_MACHINE))
         attach_unfinished(interrupt, self.source.kind.scenario, schedule, reference=self.source.kind.reference)
 
-    def count_call(self, name: str) -> None:
-        """Count a call of a rule or an invariant."""
-        if self.progress is not None:
+    def count_call(self, name: str, *, is_rejected: bool) -> None:
+        """Count a call of a rule or an invariant, which `assume` may have rejected."""
+        if self.progress is None:
+            return
+        if is_rejected:
+            self.progress.guarded.add(name)
+        else:
             self.progress.rule_calls[name] += 1
 
     def count_run(self, record: Record, sought: Iterable[str], doubts: Iterable[Doubt]) -> None:

@@ -1,6 +1,6 @@
-"""Find the invariants that read a machine's model, from the names in their code and in the functions that they name.
+"""Find how an invariant uses a machine's model, from the names in its code and in the functions that it names.
 
-Only the replay of a file without steps needs this, because it cannot run the rules that fill the model.
+The answers only choose the invariants that can run during recovery, or in the replay of a file without steps.  They excuse no failure.
 """
 
 from __future__ import annotations
@@ -17,9 +17,9 @@ from ....sim.cpython.names import list_names
 from ....sim.state import is_library
 from ....sim.state.references import find_closure, find_globals, is_user_code, walk
 from ...hypothesis_adapter.rules import Invariant, find_rule
-from ..runs.members import is_users, list_user_rules
+from .members import is_users, list_user_rules
 
-__all__ = ["reads_model"]
+__all__ = ["is_stateless", "reads_model"]
 
 
 class _Code:
@@ -98,3 +98,9 @@ def reads_model(machine: RuleBasedStateMachine, invariant: Invariant) -> bool:
     if is_users(kind.teardown):  # it may delete the file behind a constant path
         held |= attributes
     return bool(held or shared)
+
+
+def is_stateless(machine: RuleBasedStateMachine, invariant: Invariant) -> bool:
+    """Return True if an invariant assigns no attribute or outer variable, and reaches no mutable data."""
+    code = _Code(machine, [invariant.function])
+    return not code.assigned and not code.mutable
