@@ -228,7 +228,7 @@ class _Check:
             is_varied = random.random() < 1 / 2
             self._caller.start(self._probes.vary(name, client, random) if is_varied else self._probes.repeat(name, client))
         if not self._caller.wait(seconds) and not self._world.stopped:  # going on would end the run as a flood
-            reason = "the lasting fault took too many events to simulate; lower `within`"
+            reason = "the lasting fault took too many events to simulate; lower `within` of Available"
             self._world.event_log.give_up(Verdict(self._prop.name, Status.UNKNOWN, reason))
         self._results += self._caller.collect()
         return len(idle)
@@ -259,7 +259,9 @@ class _Check:
             self._ask_all_hosts()
         # A success may then be due to the end of the fault.
         if world.now >= self._faults.end:
-            return self._conclude(Service.UNDECIDED, "the fault ended before a stall was certain; raise `longest`, or lower `within`")
+            return self._conclude(
+                Service.UNDECIDED, "the fault ended before a stall was certain; raise the fault's `longest`, or lower `within` of Available"
+            )
         if not self._list_unserved():
             return self._conclude(Service.SERVED, "each operation was served while the fault lasted")
         return self._judge_stall(began, self._cycle.describe(world.event_log.history[position:]))
@@ -268,7 +270,7 @@ class _Check:
         names = " or ".join(self._list_unserved())
         message = f"No {names} succeeded in {seconds:.0f} virtual seconds of a lasting fault, and a longer wait takes too many events."
         if not self._world.stopped:
-            self._world.event_log.add_doubt(Doubt("recovery-unconfirmed", Severity.UNKNOWN, message, "Lower `within`."))
+            self._world.event_log.add_doubt(Doubt("recovery-unconfirmed", Severity.UNKNOWN, message, "Give Available a lower `within`."))
         return self._conclude(Service.UNDECIDED, message)
 
     def _ask_all_hosts(self) -> None:
@@ -311,13 +313,19 @@ class _Check:
         if name is None:
             problem = f"no {' or '.join(suspects)} succeeded under a lasting fault, and hardly any after it"
             return self._conclude(Service.UNDECIDED, f"{problem}; name the operations that must always succeed in `functions`")
-        reason = f"no {name} succeeded for {ended - began:.0f} virtual seconds, with a healthy and connected quorum: {', '.join(quorum)}"
+        reason = (
+            f"no {name} succeeded for {ended - began:.0f} virtual seconds, while enough hosts were up and connected: {', '.join(quorum)}"
+        )
         lines = (
             *self._faults.describe(),
             *(f"{each} keeps ending with: {errors[each]}" for each in suspects if each in errors),
-            *(f"{choices[each]}, and the clients are under test" for each in suspects if each in choices),
+            *(
+                f"{choices[each]}; with `clients_under_test = True` in the scenario, it must find a working host"
+                for each in suspects
+                if each in choices
+            ),
             *cycle,
-            f"{name} works again once the fault ends at {ended:.3f} s; if the system needs longer than that, raise `within`",
+            f"{name} works again once the fault ends at {ended:.3f} s; to allow a longer outage, give more seconds in Available(within=...)",
         )
         # The story ends with the first failed call, because the others repeat it.
         ends = [result.end for result in failures if result.probe.operation == name and result.end is not None][:1]

@@ -35,7 +35,7 @@ UNFINISHED = Doubt(
     "recovery-unconfirmed",
     Severity.UNKNOWN,
     "The system stalled after several crashes, and a rerun with fewer crashes at a time could not be simulated to its end.",
-    "Lower `recovery_time`.",
+    "Lower `recovery_time` in the scenario.",
 )
 
 

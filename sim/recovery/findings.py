@@ -36,7 +36,7 @@ class Unproved(NamedTuple):
         if not self.is_owed:
             return doubt_outage(self.problem)
         message = f"The system could not be simulated until its deadline: {self.problem}."
-        return Doubt("recovery-unconfirmed", Severity.UNKNOWN, message, "Lower `recovery_time`.")
+        return Doubt("recovery-unconfirmed", Severity.UNKNOWN, message, "Lower `recovery_time` in the scenario.")
 
 
 Outcome = Finding | Unproved
@@ -152,17 +152,17 @@ def judge_overdue(overdue: Overdue, record: Record) -> Verdict:
 
 def advise_deadline(seconds: float) -> str:
     """Return the advice for a system that has worked again after `seconds`."""
-    return f"the system recovers later: the run passes with `recovery_time = {seconds:.0f}`"
+    return f"the system recovers later: the run passes with `recovery_time = {seconds:.0f}` in the scenario"
 
 
 def advise_declaration(result: Result, tried: float | None = None) -> str:
     """Return the advice for a call that still failed after `tried` seconds."""
-    longer = "" if tried is None else f"a `recovery_time` of {tried:,.0f} s fails too; "
+    longer = "" if tried is None else f"it still fails with `recovery_time = {tried:.0f}` in the scenario; "
     if result.outcome is FAIL and result.is_answered:
         return f"{longer}the call works without faults; if this refusal can be right for ever, add an operation that still succeeds"
     if result.has_reply:
-        return f"{longer}the call works without faults; if this reply can be right, let the operation return or raise `Failed`"
-    return f"{longer}the call works without faults; if it may block for ever, declare `may_block`"
+        return f"{longer}the call works without faults; if the system may keep replying so, return or raise `Failed` in the operation"
+    return f"{longer}the call works without faults; if it is meant to wait for ever, write @operation(may_block=True)"
 
 
 def mark_unanswered(case: Case, results: Sequence[Result], *, has_held: bool) -> Mark:

@@ -120,7 +120,7 @@ def check_silence(case: Case) -> Outcome:
     reason = f"the system stopped answering after {success.time:.3f} s, in a run without faults or lost messages"
     if not case.has_reached_deadline(table):
         return Unproved(f"{reason}, and the deadline was not reached", is_owed=True)
-    advice = f"no call was answered in another {case.deadline:,.0f} virtual seconds; if that is by design, give the operation `may_block`"
+    advice = f"no call was answered in another {case.deadline:,.0f} virtual seconds; if that is by design, write @operation(may_block=True)"
     calls = [call for call in case.probes.calls if call.id == success.operation or not call.ok]
     return fail(case, "hang", reason, [advice, *describe_errors(case, results), *symptoms.describe(), *waits], calls)
 

@@ -276,7 +276,7 @@ def check_traffic(case: Case, comparison: Comparison) -> Finding:
             return HELD
         if not traffic.is_complete:
             reason = "the system recovered after a silence, and steady traffic took too many events to simulate"
-            return skip(reason, "Lower `recovery_time`.", warn_after=BY_CHANCE)
+            return skip(reason, "Lower `recovery_time` in the scenario.", warn_after=BY_CHANCE)
         # Only a success after a silence shows that the traffic was the cause.  The silence may have closed a connection.
         subject, call = next(iter(late.items()))
         rested = probe(again, case.rounds, Pace([Step([call, call], silence=faulty.last.start)]))

@@ -202,7 +202,7 @@ def test_a_script_gets_a_warning_outside_pytest_and_a_note_inside():
 def test_a_fault_kind_that_never_changed_anything_is_named():
     scenario = with_members(hosts={"db": store, "idle": store}, tolerates=2, faults=faults.slow_disks())
     notes = explore(scenario)
-    assert "(0 effective)" in notes["summary"]
+    assert "changed nothing)" in notes["summary"]
     assert "but never changed anything" in notes["doubts"]
 
 

@@ -148,7 +148,6 @@ class Suspicions:
         is_known = number in self.failed
         self._number, self._turn = number, None
         self._current = self._latest = None
-        self._was_told = False
         self._seconds = inf if is_known else self._choose_limit(is_last=is_last)
         try:
             with grant_allowance(enabled=self._is_timed and not is_last and not is_known, overseer=self), self.shortener.draw(number):
@@ -164,8 +163,6 @@ class Suspicions:
             self.open[number] = self._save(self._latest)
             return
         self.clear(number)
-        if self._was_told:
-            self._tell(f"Schedule {number} is decided, and no longer suspected.")
 
     @contextmanager
     def hold(self, number: int, failure: Verdict, schedule: Schedule, logs: Sequence[LogLine]) -> Iterator[None]:
@@ -205,13 +202,13 @@ class Suspicions:
         )
 
     def is_overdue(self) -> bool:
-        """Return True if the confirmation has used up its time.  Tell the user of one that takes long."""
+        """Return True if the confirmation has used up its time.  Announce the first one that takes long."""
         self.show_progress()
         if self._current is None or self._turn is None:
             return False
         if not self._was_told and self._turn.wall_seconds >= QUIET:
             self._was_told = True
-            self._tell(clean(f"Checking whether {self._describe(self._current)}  {self._describe_file(self._current)}", 1500))
+            self._tell(clean(f"Confirming suspected failures of {self._current.check}, which takes longer.  See {self._folder}", 1500))
         return self._turn.is_reached()
 
     # -- at the end -------------------------------------------------------------------------------

@@ -443,11 +443,11 @@ class Counts(msgspec.Struct):
 
     @property
     def faults_text(self) -> str:
-        """The number of injected faults and, if it is lower, of those that changed something: `12 faults injected (9 effective)`."""
+        """The number of injected faults, and of any that had no effect: `12 faults injected (3 changed nothing)`."""
         injected = sum(sum(phases.values()) for phases in self.struck.values())
         effective = injected - sum(self.ineffective.values())
         text = f"{format_count(injected, 'fault')} injected"
-        return text if effective == injected else f"{text} ({effective:,} effective)"
+        return text if effective == injected else f"{text} ({injected - effective:,} changed nothing)"
 
     @property
     def background_kinds(self) -> list[str]:

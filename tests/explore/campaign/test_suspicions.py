@@ -132,12 +132,11 @@ def test_a_cleared_suspicion_leaves_no_file_and_no_doubt(monkeypatch, capsys):
 
 
 @pytest.mark.smoke
-def test_a_long_confirmation_is_announced_with_its_file(monkeypatch, capsys):
+def test_a_long_confirmation_is_announced_once(monkeypatch, capsys):
     monkeypatch.setattr(suspicions, "QUIET", 0.0)
     code, _, doubts, told = explore(capsys, "Dead", "--examples=1")
-    assert "Checking whether NoHang fails in schedule 0: with no fault active, work() ended with: locked." in told
-    assert ".killpoint/suspected/Dead-" in told
-    assert "Schedule 0 is decided" in told
+    assert told.count("Confirming suspected failures of NoHang, which takes longer.") == 1
+    assert ".killpoint/suspected" in told
     assert (code, doubts, list_files()) == (1, [], [])
 
 
@@ -306,7 +305,7 @@ def test_ctrl_c_keeps_the_suspects_of_several_jobs(entry):
     environment = os.environ | {"PYTHONPATH": str(Path(systems.__file__).parent)}
     arguments = [sys.executable, "-m", *COMMANDS[entry]]
     with subprocess.Popen(arguments, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, env=environment) as search:
-        announcements = (line for line in search.stdout if "Checking whether NoHang" in line)
+        announcements = (line for line in search.stdout if "Confirming suspected failures" in line)
         next(announcements), next(announcements)
         search.send_signal(signal.SIGINT)
         output = " ".join(search.stdout.read().split())

@@ -177,7 +177,7 @@ class Progress:
         self._next_line = seconds + (min(seconds, LOG_INTERVAL) if config.options.has_terminal else PYTEST_INTERVAL)
         length = config.length
         goal = f"{length.least:,}" if done <= length.least else f"at most {length.most:,}"
-        config.options.tell(escape_line(f"{config.name}: {done:,} of {goal} schedules after {seconds:.0f} s"))
+        config.options.tell(escape_line(f"{config.name}: {done:,} of {goal} schedules after {seconds:.0f} s of wall time"))
 
     def write_notes(self, *, failed: bool) -> None:
         """Leave the summary where the pytest plugin finds it."""
@@ -241,7 +241,8 @@ class Progress:
                 tally.given_doubts.append(Doubt("rule-never-ran", severity, f"{name}() never ran.", remedy, name))
         tally.given_doubts += check_sought_names(self.sought, tally.observed, self._scenario)
         if self._is_out_of_time():
-            message = f"Only {tally.schedules:,} of the usual {length.least:,} schedules ran within the time limit of {length.limit:g} s."
+            limit = self.limit.start_another(length.limit).describe()
+            message = f"Only {tally.schedules:,} of the usual {length.least:,} schedules ran within the time limit of {limit}."
             remedy = "Set examples= or --killpoint-examples to run more."
             tally.given_doubts.append(Doubt("few-schedules", Severity.WARNING, message, remedy))
 
