@@ -103,6 +103,11 @@ def _identify(change: Change) -> tuple[int, ...]:
     return id(change.holder), id(change.key), id(change.new)
 
 
+def _is_scripts(change: Change) -> bool:
+    """Return True for an assignment of a global of the main script, as in `with Cluster(...) as cluster`."""
+    return change.holder.owner is sys.modules.get("__main__")
+
+
 def _name_adapted_package(module: object) -> str:
     """Return the package that a module may import inside a function.  An adapter is named after it, as SQLAlchemy's `asyncpg` is."""
     return find_module(module).rpartition(".")[2]
@@ -213,7 +218,7 @@ class SharedState:
         return self.names
 
     def _exclude_checks(self, changes: list[Change]) -> list[Change]:
-        """Return the changes without those that the checks can refer to and the hosts cannot."""
+        """Return the changes without those that the checks or a script can refer to, and the hosts cannot."""
         if not changes:
             return []
         hosts, checks = self._find_reach(_list_callbacks())
@@ -225,7 +230,7 @@ class SharedState:
                 imports = set(self._packages[pending.pop()].list_imports()) - reach.packages
                 pending += sorted(imports & self._packages.keys())
                 reach.packages |= imports & self._packages.keys()
-        return [change for change in changes if hosts.includes(change) or not checks.includes(change)]
+        return [change for change in changes if hosts.includes(change) or not (checks.includes(change) or _is_scripts(change))]
 
     def find_changes(self) -> list[Change]:
         """Return the changes of state since the first run began, the user's first."""
