@@ -31,7 +31,7 @@ Other packages import only the following modules, and from each only the names t
 - To execute it: `base.run_options`, `session`, `rerun`, `recovery`, `world`, `machine`, `processes`, `activation.patching`,
   `engines.watchdog`, `workload.awaited`, `workload.call_targets`, `workload.duration`, `workload.stuck`.
 - To report errors: `base.doubts`, `base.frame_lines`, `base.frames`, `base.platform`, `base.user_errors`, `engines.error_log`,
-  `base.marks`, `base.exit_status`, `base.error_replies`, `interpose.escapes`.
+  `base.marks`, `base.exit_status`, `interpose.escapes`.
 - To reach a host's data: `disk`, `disk.digest`, `disk.states`, `interpose.filesystem.host_files`, `servers.contents`, `state`,
   `scenario.file_view`, `state.reach`, `state.references`, `state.watch`.
 - To follow its threads and tasks: `engines`, `engines.debugging`, `engines.stacks`, `trio_engine`, `threaded`, `base.thread_observer`,

@@ -6,7 +6,7 @@ import re
 from typing import NamedTuple
 
 from ...properties._secrets.masking import mask
-from ...properties.evidence_rows import type_line
+from ...properties.verdict import type_line
 
 __all__ = ["KEPT_BYTES", "ErrorReply"]
 

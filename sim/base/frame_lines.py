@@ -6,8 +6,7 @@ from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
-from ...properties.evidence_rows import EvidenceRow, RowKind, TypedLine, collect_rows
-from ...properties.verdict import Evidence, WaitFrame
+from ...properties.verdict import Evidence, EvidenceRow, RowKind, TypedLine, WaitFrame, collect_rows
 
 __all__ = ["FrameLine", "assign_host", "replace_lines"]
 

@@ -8,8 +8,7 @@ from pathlib import PurePath
 from types import FrameType
 from typing import Any, Literal
 
-from ...properties.evidence_rows import type_line
-from ...properties.verdict import WaitFrame
+from ...properties.verdict import WaitFrame, type_line
 from ..base.frame_lines import FrameLine
 from ..base.frames import is_installed, is_program, is_standard, select_frames
 from .stacks import StackEntry, list_program_entries
