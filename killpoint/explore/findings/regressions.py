@@ -255,7 +255,9 @@ def saved_failures(
 
     for path in filter(belongs, _list_files(corpus)):
         sized = scenario.fitted(codec.header(path).settings)  # tests of several sizes share the corpus
-        yield retry(SavedFailure(path, sized, "A schedule of the regression corpus", execute=execute, stop=stop))
+        saved = SavedFailure(path, sized, "A schedule of the regression corpus", execute=execute, stop=stop)
+        saved.is_regression = True
+        yield retry(saved)
     originals = []
     for path in _list_files(folder, names):
         if stop():
@@ -272,7 +274,6 @@ def saved_failures(
     for path in dict.fromkeys(originals):
         with suppress(codec.ScheduleError):  # it may have been deleted
             saved = SavedFailure(path, scenario, "Has failed before", shrunk=False, execute=execute, stop=stop)
-            saved.is_regression = True
             if not stop() and saved.record.failure is not None:
                 yield saved
 
