@@ -151,7 +151,7 @@ class Machine:
         self.disk_troubles = ActiveDiskEffects()
         self.lost_durable_data = False  # whether a fault has destroyed data that was, or seemed, durable
         self.is_forked = False  # whether it is a twin, or has had a twin or a rollback
-        self.is_forked = False  # whether its program can have noticed a twin or an old disk
+        self.may_notice_fork = False  # whether its program can have noticed a twin or an old disk
         self.original: Machine | None = None
         """The machine of which this one is, or was, the twin."""
         self.cloned_pid: int | None = None

@@ -652,7 +652,7 @@ class World:
         """Start a twin with the current program of its original, and with a copy of its disk."""
         original = twin.identity
         twin.role = TWIN
-        twin.is_forked = original.is_forked = True
+        twin.may_notice_fork = original.may_notice_fork = True
         twin.disk, twin.installed = disk, original.installed
         twin.install(original.program, original.version)
         self.event_log.incident("twin", original.name, self.strike_index, twin=twin.name)

@@ -434,11 +434,11 @@ class MarkedSearch:
         tally.conditions.clear()  # they are the marker's own, and the gaps describe them
         tally.given_doubts += self._gaps.list_doubts()
         tally.given_doubts += find_guard_doubts(self._scenario)
-        severity = Severity.UNKNOWN if self._explicit else Severity.WARNING  # a test without the marker has no `waive`
         if self._undone:
             message = f"A run failed only because threads that outlived earlier runs had changed {_name_paths(self._undone)}."
-            tally.given_doubts.append(Doubt("shared-state", severity, f"{message}  Killpoint undid that.", _LATE_REMEDY))
+            tally.given_doubts.append(Doubt("shared-state", Severity.WARNING, f"{message}  Killpoint undid that.", _LATE_REMEDY))
         if self._leaks:
+            severity = Severity.UNKNOWN if self._explicit else Severity.WARNING  # a test without the marker has no `waive`
             tally.given_doubts.append(Doubt("shared-state", severity, f"It {self._describe_changes()}", _LEAK_REMEDY))
         save_doubts(options, tally, self._reporter.name, self._scenario.reference)
         note_doubts(options, tally.doubts)

@@ -50,7 +50,7 @@ class _Host(Protocol):
     role: str
     incarnation: int
     paused: bool
-    is_forked: bool
+    may_notice_fork: bool
     stopping: Callable[[], None] | None
 
     @property
@@ -157,7 +157,7 @@ class Supervisor:
         `matches` returns True if the exception has one of some types.
         """
         world, service = self._world, self._find(machine)
-        if machine.is_forked and crash.error not in _TYPOS:
+        if machine.may_notice_fork and crash.error not in _TYPOS:
             self._record_stand_down(machine, service, crash, matches)
             return
         if service is None:

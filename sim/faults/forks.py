@@ -198,7 +198,7 @@ class DiskRollback(_Fork, frozen=True):
                 world.kill(machine, cause=cause)
             if _has_changed(machine.disk, backup, folders):
                 world.fault_ends.mark_effective(action)
-                machine.is_forked = True
+                machine.may_notice_fork = True
             machine.disk, machine.installed = backup, installed
             index = world.incident("rollback", machine.name, cause)
             if was_alive:

@@ -134,7 +134,7 @@ class SharedState:
 
     Attributes:
         names: The attributes in which runs have changed something other than a cache, the user's first.
-        own_names: The part of `names` that is in the user's own modules.
+        own_names: The part of `names` that is in the user's own modules, and that hosts or clients refer to.
     """
 
     def __init__(
@@ -212,25 +212,25 @@ class SharedState:
         if self._is_compared() and self._inspected < self._runs:
             self._inspected = self._runs
             changes = [change for change in self.find_changes() if not _is_unavoidable(change) and not is_memo(change)]
-            paths = [change.path for change in self._exclude_checks([change for change in changes if change.path not in self.names])]
-            self.names = tuple(dict.fromkeys([*self.names, *paths]))
-            self.own_names = tuple(filter(_is_own_path, self.names))
+            self._add_names([change for change in changes if change.path not in self.names])
         return self.names
 
-    def _exclude_checks(self, changes: list[Change]) -> list[Change]:
-        """Return the changes without those that the checks or a script can refer to, and the hosts cannot."""
+    def _add_names(self, changes: list[Change]) -> None:
+        """Name the changes, except those that the checks or a script can refer to and the hosts cannot."""
         if not changes:
-            return []
+            return
         hosts, checks = self._find_reach(_list_callbacks())
-        if not hosts.is_complete:
-            return changes
         for reach in (hosts, checks):
             pending = sorted(reach.packages & self._packages.keys())
             while pending:
                 imports = set(self._packages[pending.pop()].list_imports()) - reach.packages
                 pending += sorted(imports & self._packages.keys())
                 reach.packages |= imports & self._packages.keys()
-        return [change for change in changes if hosts.includes(change) or not (checks.includes(change) or _is_scripts(change))]
+        if hosts.is_complete:
+            changes = [change for change in changes if hosts.includes(change) or not (checks.includes(change) or _is_scripts(change))]
+        self.names = tuple(dict.fromkeys([*self.names, *(change.path for change in changes)]))
+        own = [change.path for change in changes if hosts.includes(change) and _is_own_path(change.path)]
+        self.own_names = tuple(dict.fromkeys([*self.own_names, *own]))
 
     def find_changes(self) -> list[Change]:
         """Return the changes of state since the first run began, the user's first."""

@@ -11,7 +11,7 @@ import trio
 
 from killpoint import Cluster, Scenario, faults, operation
 from killpoint.explore.campaign.coverage import make_empty_tally
-from killpoint.explore.campaign.preflight import find_declaration_doubts, preflight_warnings
+from killpoint.explore.campaign.preflight import find_declaration_doubts
 from killpoint.explore.generate import generate
 from killpoint.properties import Linearizable, Register
 from killpoint.properties.history import Incident
@@ -269,12 +269,5 @@ def test_damage_to_files_without_a_restart_gets_a_note(mix, is_noted):
     assert ("fault-ineffective" in codes) == is_noted
 
 
-def test_an_attribute_that_resembles_a_new_declaration_gets_only_a_warning():
-    scenario = make(tick, runs_for=5, preempt_package=["redis"])
-    assert first_scenario_problem(scenario) is None
-    assert len(preflight_warnings(scenario)) == 2
-
-
-def test_a_method_called_run_for_is_not_a_duration():
-    scenario = make(tick, run_for=lambda self, seconds: None)
-    assert run(Schedule("Alone", 0), scenario).ended == 4.0
+def test_an_attribute_that_resembles_a_setting_is_refused():
+    assert "did you mean `run_for`" in first_scenario_problem(make(tick, runs_for=5))

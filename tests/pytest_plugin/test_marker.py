@@ -264,8 +264,8 @@ def test_state_that_outlives_a_run_is_named(run_tests):
             seen.append(1)
             assert seen == [1]
     """)
-    result.assert_outcomes(passed=1, failed=1, warnings=1)
-    result.stdout.fnmatch_lines(["depends on earlier runs: *", "It changes `seen`*", "*test_harmless changes `test_it.CACHE`*"])
+    result.assert_outcomes(failed=2)
+    result.stdout.fnmatch_lines(["*shared-state*It changes `test_it.CACHE`*", "depends on earlier runs: *", "It changes `seen`*"])
 
 
 @pytest.mark.medium
@@ -280,7 +280,7 @@ def test_state_in_the_modules_of_the_application_is_named(run_tests, pytester):
             early.client = early.client or object()
             late.instances.setdefault(int, 0)
     """)
-    result.stdout.fnmatch_lines(["*test_singletons changes `early.client`, `late.instances`*"])
+    result.stdout.fnmatch_lines(["*It changes `early.client`, `late.instances`*"])
 
 
 @pytest.mark.medium

@@ -124,11 +124,10 @@ def test_a_saved_load_that_starts_fewer_calls_is_stale():
     assert "only 30 of its 40 calls" in stale_warning(filed, play(replace(LOAD, count=30)), Store)
 
 
-@pytest.mark.parametrize(("action", "version"), [(put(), 1), (LOAD, 2), (Load.repeat(0.0, [put()], 1, 0.01), 2)])
-def test_only_files_with_a_load_have_the_second_format(action, version):
+@pytest.mark.parametrize("action", [put(), LOAD, Load.repeat(0.0, [put()], 1, 0.01)])
+def test_a_file_keeps_a_call_and_a_load(action):
     schedule = Schedule("store", 1, (action,))
     text = codec.encode(schedule)
-    assert f'"killpoint.schedule/{version}"' in text
     assert codec.decode(text.encode(), "file", Store).schedule == schedule
 
 

@@ -231,6 +231,26 @@ def test_a_global_of_the_users_own_module_fails(pytester):
     assert "unknown [shared-state]: Runs changed test_store.ITEMS" in result.stdout.str()
 
 
+def test_the_variables_of_a_script_are_not_the_state_of_its_hosts(pytester):
+    script = pytester.makepyfile(
+        """
+        import trio
+        from killpoint import Cluster, Scenario
+
+        async def wait(host):
+            await trio.sleep_forever()
+
+        class Idle(Scenario):
+            hosts = {"a": wait}
+            run_for = 1
+
+        with Cluster(Idle) as cluster:
+            now = cluster.now
+        """
+    )
+    assert pytester.runpython(script).ret == 0
+
+
 @pytest.mark.parametrize("check", [rule()(lambda self: assume(False)), precondition(lambda self: False)(invariant()(lambda self: None))])
 def test_a_check_that_never_ran_fails(check):
     with pytest.raises(AssertionError, match=r"unknown \[rule-never-ran\]"):

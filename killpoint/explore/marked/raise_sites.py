@@ -62,7 +62,8 @@ class RaiseSite:
             return False
         tests = [node.test for node in ast.walk(handler) if isinstance(node, ast.If)]
         tests += [node.subject for node in ast.walk(handler) if isinstance(node, ast.Match)]
-        return all(any(isinstance(node, ast.Name) and node.id == handler.name for node in ast.walk(test)) for test in tests)
+        names = [{node.id for node in ast.walk(test) if isinstance(node, ast.Name)} for test in tests]
+        return bool(names) and all(handler.name in each for each in names)
 
     def raises_class(self, kind: type) -> bool:
         """Return True for a `raise` statement that names this class.  A variable or a factory may choose the error by the state."""

@@ -52,6 +52,8 @@ class HalfDead(Dead):
 class Excused(Dead):
     """Correct: one operation never gets an answer, even without faults."""
 
+    waive = ("excused-stall",)
+
     @operation()
     async def work(self, client):
         await ask(client, "db", "ping")

@@ -68,6 +68,7 @@ class Tires(Scenario):
     faults = faults.pauses()
     message_noise = ()
     nemesis = pause_and_call
+    waive = ("no-recovery", "shared-state")
 
     @operation()
     async def ping(self, client):
@@ -188,10 +189,11 @@ def test_a_machine_that_only_replays_is_skipped_if_every_run_is_given_up(monkeyp
         run_test(kind, phase=Phase.reuse)
 
 
-def test_one_run_that_is_given_up_only_warns(monkeypatch):
+def test_one_run_that_is_given_up_fails_the_test(monkeypatch):
     turns = iter([True])
     give_runs_up(monkeypatch, lambda: next(turns, False))
-    assert ("undecided", "warning") in [(doubt["code"], doubt["severity"]) for doubt in run_test(machine(Healthy))]
+    with pytest.raises(AssertionError, match=r"unknown \[undecided\]"):
+        run_test(machine(Healthy))
 
 
 def test_no_waiver_passes_a_search_without_runs():

@@ -39,8 +39,10 @@ def test_an_exception_is_a_doubt_unless_it_is_declared(fault, stop, kind):
     assert list_codes(play(fault, stop, tolerated_errors=(kind,))) == []
 
 
-def test_an_exit_is_no_doubt():
-    assert list_codes(play(Twin("a", duration=0.3), partial(sys.exit, "duplicate"))) == []
+def test_an_exit_is_a_doubt_unless_it_is_declared():
+    fault, stop = Twin("a", duration=0.3), partial(sys.exit, "duplicate")
+    assert list_codes(play(fault, stop)) == ["raised-after-fork"]
+    assert list_codes(play(fault, stop, tolerated_errors=(SystemExit,))) == []
 
 
 @pytest.mark.parametrize(("duration", "writes"), [(2.0, True), (0.3, False)])

@@ -40,6 +40,7 @@ def play(request, tmp_path):
             hosts = {"worker": app(script, restart=restart, process=request.param, preload=not request.param)}  # noqa: RUF012
             outsiders = {"db": serve}  # noqa: RUF012
             run_for = seconds
+            tolerated_errors = (*Scenario.tolerated_errors, ZeroDivisionError)
 
         if fault:
             Jobs.hosts, Jobs.outsiders = Jobs.hosts | Jobs.outsiders, {}
@@ -99,7 +100,7 @@ def test_a_fault_excuses_a_missing_value_but_not_a_missing_name(play):
 
 @pytest.mark.parametrize(("source", "codes"), [("sys.exit(12)", []), ("raise RuntimeError", ["restart-without-fault"])])
 def test_stable_starts_are_not_a_loop(play, source, codes):
-    record = play(f"time.sleep(10); {source}", seconds=95.0)
+    record = play(f"time.sleep(10); {source}", fault=Kill("db", duration=0.1), seconds=95.0)
     assert record.failure is None
     assert [doubt.code for doubt in record.doubts] == codes
 
@@ -175,6 +176,7 @@ def test_a_killed_app_stays_down_and_a_real_run_is_refused(tmp_path):
     class Jobs(Scenario):
         hosts = {"worker": app(tmp_path / "worker.py", restart="always")}  # noqa: RUF012
         run_for = 1.0
+        tolerated_errors = (ZeroDivisionError,)
 
     with Cluster(Jobs) as cluster:
         cluster.advance(1.0)
