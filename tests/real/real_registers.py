@@ -7,6 +7,7 @@ import os
 import socket
 import time
 from contextlib import suppress
+from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import ClassVar
@@ -326,3 +327,35 @@ class Unanswered(Scenario):
     async def audit(self, client: Client) -> None:
         """End with an unknown outcome."""
         raise Unknown
+
+
+@dataclass
+class Basket:
+    """A mutable record that travels between processes."""
+
+    items: list[str]
+
+
+async def packer(host: Host) -> None:
+    """Change the basket of each request, and send it back."""
+    while True:
+        message = await host.receive()
+        basket = message.body["basket"]
+        basket.items.append("receipt")
+        host.observe(basket=basket)
+        message.reply({"basket": basket, "seen": {"n1"}})
+        basket.items.clear()
+
+
+class Baskets(Scenario):
+    """One host whose messages are mutable."""
+
+    hosts: ClassVar = {"n1": packer}
+    calm = 0.1
+
+    @operation(items=[["lamp"]])
+    async def pack(self, client: Client, items: list[str]) -> object:
+        """Return the reply, after changing it."""
+        reply = await client.request("n1", {"basket": Basket(items)}, timeout=5.0)
+        reply["seen"].add("c1")
+        return reply

@@ -391,3 +391,14 @@ def test_a_wrong_final_state_is_unknown_without_the_time_to_catch_up(tmp_path):
 def test_a_real_run_warns_of_a_secret_in_its_folder(tmp_path, capsys, value):
     both(Schedule(KEPT, 1, (Call(0.1, "c1", "write", {"value": value}),)), tmp_path / "run")
     assert ("holds a secret" in capsys.readouterr().err) == (value != "plain")
+
+
+@pytest.mark.real_time
+def test_each_receiver_gets_its_own_dicts_and_dataclasses_both_ways(tmp_path):
+    schedule = Schedule(f"{FILE}:Baskets", 1, (Call(0.1, "c1", "pack", {"items": ["lamp"]}),))
+    for record in both(schedule, tmp_path):
+        (operation,) = record.history.operations
+        assert operation.argument == ["lamp"]
+        assert operation.result["basket"].items == ["lamp", "receipt"]
+        assert operation.result["seen"] == {"n1", "c1"}
+        assert observed(record, "n1")[0]["basket"].items == ["lamp", "receipt"]
