@@ -34,6 +34,7 @@ __all__ = [
     "capture_result",
     "copy_values",
     "describe_unfit",
+    "encode_argument",
     "encode_immutable",
 ]
 
@@ -91,6 +92,11 @@ def capture_result(result: object) -> tuple[Value, bytes]:
         return result, code
     snapshot = take_snapshot(result, convert_collection)
     return snapshot, _encode_snapshot(flatten(snapshot))
+
+
+def encode_argument(argument: Value) -> bytes:
+    """Return the canonical bytes of an operation's argument.  They are those of an equal result, which `earlier` may have passed on."""
+    return encode_immutable(argument) or _encode_snapshot(flatten(take_snapshot(argument)))
 
 
 def capture_observed(values: dict[str, Value]) -> tuple[dict[str, Value], bytes]:

@@ -15,7 +15,7 @@ from ..engines.engine import Waiter
 from ..http.client import HttpCalls
 from ..machine import Machine
 from ..recording.digest import Tag
-from ..recording.payload import capture, capture_result, copy_values, describe_unfit
+from ..recording.payload import capture, capture_result, copy_values, describe_unfit, encode_argument
 from ..scenario import Client, OperationSpec, Scenario, ScenarioError
 from ..scenario.earlier_results import EarlierResults
 from ..schedule import Call
@@ -166,7 +166,7 @@ class Clients:
         if arguments:
             argument = tuple([arguments[name] for name in spec.arguments]) if len(arguments) > 1 else next(iter(arguments.values()))
         try:
-            _, code = capture_result(argument)  # `earlier` passes results on
+            code = encode_argument(argument)
         except CopyError as error:
             unfit = describe_unfit(f"operation {spec.name} is called with", argument, error, defined_at(spec.function))
             raise ScenarioError(f"{self._label}: {unfit}") from None

@@ -7,6 +7,7 @@ import subprocess
 import sys
 import weakref
 from contextlib import suppress
+from types import MappingProxyType
 from typing import ClassVar, NamedTuple
 
 import msgspec
@@ -200,6 +201,12 @@ def test_a_result_that_is_not_a_value_is_reported_with_its_line():
 def test_an_argument_that_is_not_a_value_is_the_scenarios_mistake():
     schedule = Schedule("Answers", seed=1, actions=(Call(0.1, "c1", "take", {"value": [object()]}),))
     with pytest.raises(ScenarioError, match=r"Answers: operation take is called with \[<object>\] .* is not a value: use"):
+        run(schedule, Answers)
+
+
+def test_only_a_result_may_hold_another_mapping():
+    schedule = Schedule("Answers", seed=1, actions=(Call(0.1, "c1", "take", {"value": MappingProxyType({"a": 1})}),))
+    with pytest.raises(ScenarioError, match="an object of type mappingproxy is not a value"):
         run(schedule, Answers)
 
 
