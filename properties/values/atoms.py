@@ -12,6 +12,8 @@ from pathlib import PosixPath, PurePosixPath
 from typing import Any, NamedTuple
 from uuid import UUID
 
+from msgspec import UNSET, UnsetType
+
 __all__ = ["ATOMS", "PARSERS"]
 
 _MOST_DIGITS = 1000
@@ -107,6 +109,12 @@ def _parse_decimal(text: str) -> Decimal:
     return number
 
 
+def _parse_unset(text: str) -> UnsetType:
+    if text:
+        raise ValueError("$unset must be an empty string")
+    return UNSET
+
+
 def _escape_text(text: str) -> str:
     return text.encode("unicode_escape").decode()
 
@@ -132,6 +140,7 @@ ATOMS: dict[type, Atom] = {
     PurePosixPath: Atom("$purepath", str, PurePosixPath),
     IPv4Address: Atom("$ipv4", str, IPv4Address),
     IPv6Address: Atom("$ipv6", str, IPv6Address),
+    UnsetType: Atom("$unset", lambda _: "", _parse_unset),
 }
 
 PARSERS = {atom.tag: atom.parse for atom in ATOMS.values()}

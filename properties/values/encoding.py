@@ -18,8 +18,8 @@ from .snapshots import CopyError, FrozenContainer, FrozenDict, FrozenList, Froze
 
 __all__ = ["FACTORIES", "LATEST_TAGS", "Encoder", "StoreError", "describe_record", "to_canonical_text", "to_json"]
 
-LATEST_TAGS = frozenset({"$list", "$dict", "$mutableset", "$bytearray", "$container", "$object", "$url"})
-"""The tags of mutable types and URLs.  A file with one is a history of version 4 or a schedule of format 8."""
+LATEST_TAGS = frozenset({"$list", "$dict", "$mutableset", "$bytearray", "$container", "$object", "$url", "$unset"})
+"""The tags of mutable types, URLs and `msgspec.UNSET`.  A file with one is a history of version 4 or a schedule of format 8."""
 
 FACTORIES = {kind.__name__: kind for kind in (bool, bytearray, bytes, Counter, deque, dict, float, frozenset, int, list, set, str, tuple)}
 """The factories of a `defaultdict` that a file can name."""

@@ -62,7 +62,8 @@ class CopyError(TypeError):
 
 
 def _refuse_change(self: Snapshot, *_arguments: object, **_keywords: object) -> NoReturn:
-    raise TypeError(f"a recorded {self._kp_kind.__name__} is read-only: change a copy")
+    name = self._kp_kind.__name__
+    raise TypeError(f"a recorded {name} is read-only, also after `copy.deepcopy`: build a new {name} from its parts")
 
 
 def _compare_as_tuples(compare: Callable[[Any, Any], Any]) -> Any:
@@ -184,7 +185,7 @@ class FrozenContainer(Snapshot):
         if name.startswith(("_kp_", "__")):
             raise AttributeError(name)
         if name in _MUTATORS:
-            raise AttributeError(f"a recorded {self._kp_kind.__name__} is read-only, so it has no method {name!r}: change a copy")
+            raise AttributeError(f"a recorded {self._kp_kind.__name__} is read-only, so it has no method {name!r}: build a new one")
         return getattr(restore(self), name)
 
     def __repr__(self) -> str:

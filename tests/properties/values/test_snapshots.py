@@ -23,6 +23,7 @@ from killpoint.properties.rendering import render
 from killpoint.properties.values import CopyError, Decoder, RestoreError, StoreError, from_json, restore, take_snapshot, to_json
 from killpoint.properties.writers import write_as
 from killpoint.report.value_secrets import list_parts
+from killpoint.sim.recording.payload import capture
 
 attrs = pytest.importorskip("attrs")
 pydantic = pytest.importorskip("pydantic")
@@ -432,3 +433,24 @@ def test_a_value_that_cannot_be_copied_or_stored_names_the_remedy():
 def test_a_malformed_mutable_value_is_refused(data):
     with pytest.raises(RestoreError):
         from_json(data)
+
+
+class Patch(msgspec.Struct):
+    tags: list
+    name: str | msgspec.UnsetType = msgspec.UNSET
+
+
+class FrozenPatch(msgspec.Struct, frozen=True):
+    name: str | msgspec.UnsetType = msgspec.UNSET
+
+
+@pytest.mark.parametrize("patch", [Patch(["a"]), FrozenPatch()])
+def test_an_unset_field_of_a_struct_stays_unset(patch, tmp_path):
+    snapshot, _ = capture(patch)
+    assert restore(snapshot).name is msgspec.UNSET
+    log = Recorder()
+    with log.call("c1", "write", patch):
+        pass
+    log.save(tmp_path / "history.jsonl")
+    assert '"version":4' in (tmp_path / "history.jsonl").read_text()
+    assert read_history(tmp_path / "history.jsonl").operations[0].argument == patch
