@@ -139,7 +139,7 @@ _FIRST_LASTING, _FIRST_UNSYNCED, _FIRST_OVERLAPS = (6, 10, 14, 22, 30), (12, 28,
 """The numbers that are reserved for `lasting-fault`, `unsynced-writes` and `overlaps`."""
 _FIRST_FORKS = (7, 9, 11, 13, 15, 17, 21, 23, 25, 29, 31)
 """The numbers that are reserved for `forks`.  They are odd, because the first single faults take the even ones."""
-_FIRST_CONTESTS = (16, 19, 23, 27)
+_FIRST_CONTESTS = (16, 18, 22, 26)
 """The numbers that are reserved for `contested-elections` on replicated apps, whose search may end soon after them."""
 _MOST_FIRST_CASES = 12
 """The most single faults that begin a search."""
