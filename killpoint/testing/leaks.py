@@ -41,7 +41,7 @@ def _execute(load: Callable[[Any], Any], spec: Any) -> Any:
 
 @contextmanager
 def finding_leaks(shared: Mapping[str, object], on_return: list[Callable[[], None]], late: LateChanges) -> Iterator[list[str]]:
-    """Yield a list that receives the paths of the objects that a run in the block has changed.
+    """Yield a list that receives the paths of the objects that a test in the block has changed until it returned.
 
     Args:
         shared: Further objects, by name.
@@ -69,7 +69,9 @@ def finding_leaks(shared: Mapping[str, object], on_return: list[Callable[[], Non
         _BOOTSTRAP["_load_unlocked"] = load
         on_return.pop()
     changes = list_changes()
-    paths += dict.fromkeys(change.path for change in changes if type(change.holder.owner) not in _FLAGS)
-    if at_return:
-        early = {(change.path, id(change.new)) for change in at_return[0]}
-        late.add(change for change in changes if (change.path, id(change.new)) not in early)
+    early = at_return[0] if at_return else changes
+    # A late change may never happen under plain pytest, so only the experiment of `LateChanges` judges it.
+    lasting = {change.path for change in changes}
+    paths += dict.fromkeys(change.path for change in early if change.path in lasting and type(change.holder.owner) not in _FLAGS)
+    known = {(change.path, id(change.new)) for change in early}
+    late.add(change for change in changes if (change.path, id(change.new)) not in known)

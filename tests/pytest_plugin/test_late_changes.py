@@ -71,7 +71,7 @@ def test_has_left():
     assert not MEMBERS
 """
     result = run(pytester, body)
-    result.assert_outcomes(passed=2, failed=1)  # nothing undoes the first test's change
+    result.assert_outcomes(passed=3)
     result.stdout.fnmatch_lines(["*outlived earlier runs had changed `test_it.alarms`.*"])
 
 
@@ -120,5 +120,5 @@ def test_needs_the_change():
     assert alarms
 """,
     )
-    result.assert_outcomes(passed=1, failed=3)
-    result.stdout.fnmatch_lines(["FAILED *test_starts*", "FAILED *test_fails_only_at_first*", "FAILED *test_fails_by_its_own_change*"])
+    result.assert_outcomes(passed=2, failed=2)
+    result.stdout.fnmatch_lines(["FAILED *test_fails_only_at_first*", "FAILED *test_fails_by_its_own_change*"])

@@ -60,7 +60,7 @@ def judge_replay(
     filed: codec.Filed, record: Record, scenario: type[Scenario], subject: str, stale: str | None, *, is_regression: bool = False
 ) -> Judgement:
     """Judge the run of a file.  A pass shows a fix only if the schedule still tests its failure, and every property was decided."""
-    doubts = list_replay_doubts(filed, record, scenario, subject)
+    doubts = [] if stale else list_replay_doubts(filed, record, scenario, subject)  # a stale file has a reason to pass
     undecided = (each for each in record.verdicts if each.status is Status.UNKNOWN)
     result = "does not fail" if filed.failure is None else "no longer fails"
     problem = stale or next((f"This schedule {result}, but {each.name} is unknown: {each.reason}." for each in undecided), None)

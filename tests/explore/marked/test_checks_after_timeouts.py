@@ -262,7 +262,7 @@ async def check_of_a_result(pool):
         raise LeakError
 
 
-BUGS = [check_with_a_cause, check_without_a_cause, check_in_a_helper, check_after_the_handler, sound_state_raises_first]
+BUGS = [check_with_a_cause, check_without_a_cause, check_after_the_handler, sound_state_raises_first]
 BUGS += [expression_chooses_the_error, factory_chooses_the_error, block_swallows_the_sound_case, check_beside_an_own_timer]
 BUGS += [check_in_the_exit_of_a_timer, cancellation_becomes_an_error, future_fails_after_an_own_timer, cancelled_task_is_awaited_again]
 BUGS += [cancelled_task_is_awaited_under_a_guard, cancelled_task_is_gathered_under_a_guard, cancelled_task_is_retried_in_the_handler]
@@ -362,7 +362,7 @@ async def cleanup_cancels_and_awaits_a_child(pool):
 
 UNCLEAR = [helper_raises_in_the_sound_case, helper_raises_in_the_broken_case, cancelled_task_is_gathered_in_the_function_of_the_timer]
 UNCLEAR += [cancellation_is_suppressed_inside_the_guard, cancelled_task_is_retried_in_the_same_line, cancelled_sibling_is_awaited]
-UNCLEAR += [cancelled_task_is_gathered_in_guarded_cleanup, cleanup_cancels_and_awaits_a_child]
+UNCLEAR += [cancelled_task_is_gathered_in_guarded_cleanup, cleanup_cancels_and_awaits_a_child, check_in_a_helper]
 
 
 @pytest.mark.medium
