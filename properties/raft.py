@@ -8,14 +8,15 @@ docs/reference/api/properties.md lists the observations, and defines the chain o
 The entries before a snapshot are copied from any host or earlier incarnation that reported the same chain, so compacted logs are still
 compared entry by entry.  If no host reported that chain, as in a cluster restored from a backup, those entries are not checked.
 
-Cost: constant for a role or a commit, plus one step per committed term at an election.  Each reported log entry takes one dictionary entry.
+Cost: constant for a role or a commit, plus one step per committed term when a leader is elected or reports its log.  Each reported log
+entry and each vote takes one dictionary entry.
 `applied` is constant if another host has reached that index, and otherwise one step per entry.  A snapshot is constant on the host that
 took it, and otherwise copies the log's chains.  A collision of the 64-bit hash can hide a violation.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import ClassVar, TypeAlias, cast
 
 import msgspec
@@ -265,12 +266,24 @@ class _Commit(msgspec.Struct, frozen=True):
     term: int
     chain: str
     event: Observe
+    host: _HostState
+
+    def covers(self, other: _Commit) -> bool:
+        """Return True if every log that has this entry is known to have the other entry too."""
+        has_both = all(self.host.chain_hash(commit.index) == commit.chain for commit in (self, other))
+        return has_both and other.index <= self.index
 
 
 class _Leader(msgspec.Struct, frozen=True):
     term: int
-    chains: tuple[str, ...]
+    chains: Sequence[str]
     event: Observe
+
+    def lacks(self, commit: _Commit) -> bool:
+        """Return True if the leader must have the entry, and its log is known to lack it."""
+        if commit.term >= self.term:
+            return False
+        return commit.index > len(self.chains) or self.chains[commit.index - 1] not in (commit.chain, "")
 
 
 class _LeaderCompletenessMonitor(_RaftMonitor):
@@ -280,39 +293,46 @@ class _LeaderCompletenessMonitor(_RaftMonitor):
 
     def __init__(self) -> None:
         super().__init__()
-        self._commits: dict[int, _Commit] = {}
-        """The highest commit reported in each term.  Its chain covers all earlier entries."""
+        self._commits: dict[int, list[_Commit]] = {}
+        """The commits of each term that no other one covers.  There are several only if hosts have committed different logs."""
         self._leaders: dict[int, _Leader] = {}
 
     def check(self, event: Observe, host: _HostState) -> Verdict | None:
         values = event.values
+        pairs: list[tuple[_Commit, _Leader]] = []
         if host.leads and ("role" in values or "term" in values):
             leader = self._leaders[host.term] = _Leader(host.term, tuple(host.chains), event)
-            for commit in self._commits.values():
-                if commit.term < leader.term and (verdict := self._check_leader_has_commit(commit, leader, event)) is not None:
-                    return verdict
+            pairs += [(commit, leader) for commit in self._list_commits()]
+        elif host.leads and ("log" in values or "snapshot" in values):
+            leader = _Leader(host.term, host.chains, event)
+            pairs += [(commit, leader) for commit in self._list_commits() if leader.lacks(commit)]
         if "commit" in values:
             index = cast("int", values["commit"])
-            commit = _Commit(index, host.term, host.chain_hash(index), event)
-            known = self._commits.get(host.term)
-            if commit.chain and (known is None or known.index < index):
-                self._commits[host.term] = commit
-                for leader in self._leaders.values():
-                    if commit.term < leader.term and (verdict := self._check_leader_has_commit(commit, leader, event)) is not None:
-                        return verdict
+            commit = _Commit(index, host.term, host.chain_hash(index), event, host)
+            known = self._commits.get(host.term, [])
+            if commit.chain and not any(other.covers(commit) for other in known):
+                self._commits[host.term] = [*(other for other in known if not commit.covers(other)), commit]
+                pairs += [(commit, leader) for leader in self._leaders.values()]
+        for commit, leader in pairs:
+            if commit.term < leader.term and (verdict := self._check_leader_has_commit(commit, leader, event)) is not None:
+                return verdict
         return None
+
+    def _list_commits(self) -> list[_Commit]:
+        return [commit for commits in self._commits.values() for commit in commits]
 
     def _check_leader_has_commit(self, commit: _Commit, leader: _Leader, last: Observe) -> Verdict | None:
         index = commit.index
         there = leader.chains[index - 1] if index <= len(leader.chains) else None
         self._comparisons += there != ""
-        if there in (commit.chain, ""):
+        if not leader.lacks(commit):
             return None
+        became = "became" if leader is self._leaders.get(leader.term) else "was still"
         knew = f"{commit.event.host} took index {index} for committed, in term {commit.term},"
         log = f"another log up to there: {there}" if there else f"nothing there: its log ended at {len(leader.chains)}"
         lines = (
             f"{knew} at {_format_event_time(commit.event)}; its log up to there: {commit.chain}",
-            f"{leader.event.host} became leader of term {leader.term} at {_format_event_time(leader.event)}, with {log}",
+            f"{leader.event.host} {became} leader of term {leader.term} at {_format_event_time(leader.event)}, with {log}",
             COMMITTED,
         )
         lacked = f"{leader.event.host} led term {leader.term} without the log up to index {index}"
@@ -350,7 +370,8 @@ class _StateMachineSafetyMonitor(_RaftMonitor):
         """The last entry that each host applied."""
 
     def check(self, event: Observe, host: _HostState) -> Verdict | None:
-        if "log" in event.values and host.applied and (verdict := self._check_not_removed(event, host)) is not None:
+        reports_log = "log" in event.values or "snapshot" in event.values
+        if reports_log and host.applied and (verdict := self._check_not_removed(event, host)) is not None:
             return verdict
         applied = event.values.get("applied")
         if applied is None:
@@ -433,8 +454,8 @@ class _PersistentStateMonitor(_RaftMonitor):
         """The kind of the injected fault that turned the check off, or empty."""
         self._last: dict[str, tuple[_HostState, Observe]] = {}
         """For each host, the last incarnation that reported a term, and its latest event."""
-        self._votes: dict[str, tuple[int, str, Observe]] = {}
-        """Each host's latest vote: the term, the candidate and the reporting event."""
+        self._votes: dict[tuple[str, int], tuple[str, Observe]] = {}
+        """The candidate and the reporting event for each host and term."""
 
     def feed(self, event: Event) -> Verdict | None:
         if type(event) is Incident and event.kind == "strike" and event.detail.get("fault") in self._not_after:
@@ -453,14 +474,14 @@ class _PersistentStateMonitor(_RaftMonitor):
     def _compare_votes(self, event: Observe) -> Verdict | None:
         """Return a violation if the host has forgotten or changed a vote."""
         term, name = cast("tuple[int, str | None]", event.values["vote"])
-        known, before, reported = self._votes.get(event.host, (0, "", event))
-        if term == known and name != before:
+        before, reported = self._votes.get((event.host, term), ("", event))
+        if before and name != before:
             now = f"has voted for {name}" if name else "does not know that it has voted"
             voted = f"{event.host} voted for {before} in term {term}"
             lines = (f"{voted}, by {_format_event_time(reported)}", f"{event.host} {now} in that term, at {_format_event_time(event)}")
             return self.invalid_verdict("vote-lost", f"{voted}, and later {now} in that term", lines, reported, event)
-        if term > known and name:
-            self._votes[event.host] = term, name, event
+        if name and not before:
+            self._votes[event.host, term] = name, event
         return None
 
     def _check_recovered_state(self, event: Observe, host: _HostState) -> Verdict | None:

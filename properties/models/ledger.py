@@ -177,7 +177,7 @@ class _HistorySpecificLedger(IssuanceLedger):
         request = call.argument[0]
         if log.find("issue", request) is None:
             if request not in self.order:
-                return state
+                return super().step(state, call) if call.known else state  # a known one has returned None, which the ledger refuses
             following = self.order[log.document_count]
             if following != request:
                 return Refusal("{} comes before {} in the log", following, request)
@@ -281,7 +281,7 @@ def _confirm_index(log: _LedgerState, position: int, index: Value) -> State | Re
 
 def _check_index_fits(log: _LedgerState, position: int, request: Value, index: Value) -> Refusal | None:
     """Return a refusal if `index` does not fit between the known indices around `position`, and None otherwise."""
-    if not isinstance(index, int):
+    if not isinstance(index, int) or isinstance(index, bool):
         return Refusal("{} is in the log, so it has an index", request)
     below = next((place for place in range(position - 1, -1, -1) if log[place].index is not None), None)
     above = next((place for place in range(position + 1, len(log)) if log[place].index is not None), None)

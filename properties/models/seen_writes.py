@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from ..history import OK, Operation, Value
 from ..judged import Need, list_attempted_need
 
-__all__ = ["READS", "has_only_blank_writes", "list_seen_write_need"]
+__all__ = ["READS", "has_only_blank_writes", "list_seen_write_need", "reads_several_keys"]
 
 READS = frozenset({"r", "read"})
 _WRITES = frozenset({"append", "w", "write"})
@@ -43,6 +43,11 @@ def has_only_blank_writes(transactions: Sequence[Operation]) -> bool:
             return False
         has_writes |= any(_list_accesses(parts, _WRITES))
     return has_writes
+
+
+def reads_several_keys(transaction: Operation) -> bool:
+    """Return True if a transaction was asked to read at least two keys."""
+    return len({key for key, _value in _list_accesses(transaction.argument, READS)}) > 1
 
 
 def _has_seen_write(reader: Operation, writers: _Writers) -> bool:

@@ -35,7 +35,6 @@ VECTOR = re.compile(
 
 FIELDS = ("process", "type", "f", "value")
 
-LONGEST_LINE = 1 << 24
 LONGEST_PLAIN_LINE = 1 << 16
 BLOCK = 1 << 18
 LONG, BESIDE = 1000, b"} "

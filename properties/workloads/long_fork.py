@@ -6,21 +6,22 @@ snapshot isolation allows this, and snapshot isolation forbids it.
 Reads of one group of keys have no fork if their sets of visible keys form a chain under inclusion.  It is therefore enough to sort by size
 and compare neighbours, whereas Jepsen compares all pairs.  Reads that see all or none of their keys fit any chain and are dropped.
 
-A key's *rank* is the position of the first read in the chain that sees it.  Two overlapping groups have no fork if they rank no two shared
-keys in opposite orders.
+If groups overlap, a fork may need more than two reads.  A read follows the writes that it sees and precedes the others, so there is an order
+of the writes exactly if the graph of these edges has no cycle.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
-from collections.abc import Set as AbstractSet
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import partial
-from itertools import groupby, pairwise
+from graphlib import CycleError, TopologicalSorter
+from itertools import pairwise
 from typing import Any, ClassVar, TypeAlias
 
 from ..history import FAIL, OK, Operation, Value, render
 from ..models.revealing import READING_TRANSACTIONS, RevealingOperations
+from ..models.seen_writes import reads_several_keys
 from ..specification import SpecificationError
 from ..verdict import Verdict
 from .findings import Findings, count_noun, describe_completion
@@ -29,26 +30,24 @@ from .workload import Workload
 
 __all__ = ["LongFork"]
 
-COMPARED = 200_000
-"""The maximum number of key comparisons between overlapping groups.  Disjoint groups need none."""
-
 
 @dataclass(frozen=True)
 class LongFork(Workload):
     """No two reads see two writes in opposite orders: `txn((("w", k, v),))` and `txn((("r", k1, None), ("r", k2, None)))`.
 
-    A read must also not show a value whose write failed or had not begun.  If no violation is found, the verdict is still `unknown` if a
-    key was written twice or too many groups of keys overlap.
+    Three or more reads must not show a cycle of such orders either.  A read must also not show a value whose write failed or had not begun.
+    If no violation is found, the verdict is still `unknown` if a key was written twice, or if no read of several keys shows a write.
 
-    Evidence kinds: `long-fork`, `unexpected`, `aborted-read`.  Cost: O(n log n) plus the size of the reads.  Overlapping groups of keys are
-    compared in pairs, up to a limit.
+    Evidence kinds: `long-fork`, `unexpected`, `aborted-read`.  Cost: O(n log n) plus the size of the reads.
     """
 
     functions: ClassVar[frozenset[str]] = frozenset({"txn"})
     lasting: ClassVar[frozenset[str]] = frozenset({"long-fork", "unexpected", "aborted-read"})
 
     def _kp_find_revealing(self) -> RevealingOperations:
-        return replace(READING_TRANSACTIONS, functions=("txn",))
+        return replace(
+            READING_TRANSACTIONS, functions=("txn",), condition=reads_several_keys, description="transaction that reads two keys"
+        )
 
     def _check_operations(self, operations: Sequence[Operation]) -> Verdict:
         findings = Findings(self.name, "long-fork", "unexpected", "aborted-read")
@@ -81,18 +80,16 @@ class LongFork(Workload):
             if key in again and values[key] != value:
                 write = again[key].get(value, write)
             self._kp_check_written(read, key, value, write, failed, findings)
-        enough = _record_forks(groups, findings)
+        _record_forks(groups, findings)
         if findings:
             return findings.verdict()
         for key, others in again.items():
             both = f"{describe_completion(writes[key])} and {describe_completion(next(iter(others.values())))}"
             return self._kp_unknown_verdict(f"{render(key)} is written twice, by {both}: a read does not say which came first")
-        if not enough:
-            return self._kp_unknown_verdict(
-                f"reads are of too many overlapping groups of keys to compare them all ({COMPARED} keys compared)"
-            )
         if not reads:
             return self._kp_unknown_verdict("nothing was ever read")
+        if not any(map(_shows_write_among_keys, operations)):
+            return self._kp_untested_verdict("no read of two or more keys shows a write")
         return self._kp_valid_verdict(f"{count_noun(reads, 'read')} that agree on an order of the writes")
 
     def _kp_add_read(
@@ -100,8 +97,10 @@ class LongFork(Workload):
     ) -> None:
         """Add a read to its group.  Append to `early` each value that it shows before the matching write was seen."""
         told: Any = read.result
+        requested: Any = read.argument
         shown, bit = 0, 1
         try:
+            asked = tuple([part[1] for part in requested])
             for function, key, value in told:
                 if function != "r":
                     raise self._kp_malformed_read_error(read)
@@ -110,10 +109,13 @@ class LongFork(Workload):
                     if values.get(key) != value:
                         early.append((read, key, value))
                 bit <<= 1
-        except (TypeError, ValueError):
+        except (TypeError, ValueError, IndexError):
             raise self._kp_malformed_read_error(read) from None
+        keys = tuple([part[1] for part in told])
+        if keys != asked and set(keys) != set(asked):
+            raise self._kp_malformed_read_error(read)
         if 0 < shown < bit - 1:
-            groups.setdefault(tuple([part[1] for part in told]), {}).setdefault(shown, read)
+            groups.setdefault(keys, {}).setdefault(shown, read)
 
     def _kp_malformed_read_error(self, read: Operation) -> SpecificationError:
         return malformed_error(self.name, read, "a read returns its micro-operations with what they read")
@@ -169,49 +171,23 @@ States: TypeAlias = dict[int, Operation]
 """Maps a bit set of visible keys to the first read that saw exactly those keys."""
 
 
-class _ReadGroup:
-    """The reads of one set of keys.
-
-    `reads` holds one read per distinct result, sorted by the number of visible keys.  `first` maps each key to its rank, which is the index
-    of the first of these reads that shows the key.
-    """
-
-    def __init__(self, keys: Keys, states: States) -> None:
-        self.keys = keys
-        self._shown = sorted(states, key=int.bit_count)
-        self.reads = [states[shown] for shown in self._shown]
-        self.first: dict[Value, int] = {}
-
-    def rank_keys(self, findings: Findings) -> None:
-        """Rank the keys, and record forks between the group's reads."""
-        for number, shown in enumerate(self._shown):
-            for key in self._keys_in(shown):
-                self.first.setdefault(key, number)
-        for (small, one), (large, other) in pairwise(zip(self._shown, self.reads, strict=True)):
+def _record_forks(groups: dict[Keys, States], findings: Findings) -> None:
+    """Record forks within each group and, if none was found, one among groups that share keys."""
+    overlap = not _are_disjoint(groups)
+    if overlap:
+        groups = _merge_groups(groups)
+    for keys, states in groups.items():
+        for small, large in pairwise(sorted(states, key=int.bit_count)):
             if alone := small & ~large:
-                findings.record_violation(
-                    "long-fork", partial(_describe_fork, one, other, self._keys_in(alone), self._keys_in(large & ~small)), one, other
-                )
+                reads = states[small], states[large]
+                seen = [min(_select_keys(keys, shown), key=render) for shown in (alone, large & ~small)]
+                findings.record_violation("long-fork", partial(_describe_fork, reads, seen), *reads)
+    if overlap and not findings:
+        _record_cycle(groups, findings)
 
-    def _keys_in(self, shown: int) -> list[Value]:
-        return [key for place, key in enumerate(self.keys) if shown >> place & 1]
 
-
-def _record_forks(groups: dict[Keys, States], findings: Findings) -> bool:
-    """Record forks within each group and, if none was found, between groups that share keys.
-
-    Return False if the comparison limit is exceeded.
-    """
-    if _are_disjoint(groups):
-        for keys, states in groups.items():
-            if len(states) > 1:
-                _ReadGroup(keys, states).rank_keys(findings)
-        return True
-    groups = _merge_groups(groups)
-    several = [_ReadGroup(keys, states) for keys, states in groups.items() if len(keys) > 1]
-    for group in several:
-        group.rank_keys(findings)
-    return bool(findings) or _are_disjoint(groups) or _compare_overlapping_groups(several, findings)
+def _select_keys(keys: Keys, shown: int) -> list[Value]:
+    return [key for place, key in enumerate(keys) if shown >> place & 1]
 
 
 def _are_disjoint(groups: dict[Keys, States]) -> bool:
@@ -234,48 +210,35 @@ def _merge_groups(groups: dict[Keys, States]) -> dict[Keys, States]:
     return found
 
 
-def _compare_overlapping_groups(groups: Sequence[_ReadGroup], findings: Findings) -> bool:
-    """Record forks between groups that share keys.  Return False if the comparison limit is exceeded."""
-    having: dict[Value, list[int]] = {}
-    for number, group in enumerate(groups):
-        for key in group.keys:
-            having.setdefault(key, []).append(number)
-    compared = 0
-    for number, group in enumerate(groups):
-        shared: dict[int, int] = {}
-        for key in group.keys:
-            for other in having[key]:
-                if other > number:
-                    shared[other] = shared.get(other, 0) + 1
-            compared += len(having[key])
-            if compared > COMPARED:
-                return False
-        for other in sorted(other for other, keys_shared in shared.items() if keys_shared > 1):
-            compared += len(group.keys)
-            _compare_groups(group, groups[other], {*group.keys} & {*groups[other].keys}, findings)
-    return True
+def _record_cycle(groups: dict[Keys, States], findings: Findings) -> None:
+    """Record a cycle of reads in which each one misses a write that the next one shows."""
+    reads: list[Operation] = []
+    graph: TopologicalSorter[Any] = TopologicalSorter()  # a read is its place in `reads`, and a write is a tuple of its key
+    for keys, states in groups.items():
+        for shown, read in states.items():
+            graph.add(len(reads), *[(key,) for key in _select_keys(keys, shown)])
+            for key in _select_keys(keys, ~shown):
+                graph.add((key,), len(reads))
+            reads.append(read)
+    try:
+        graph.prepare()
+    except CycleError as error:
+        cycle = error.args[1]  # its last node is its first
+        steps = [(write[0], reads[place]) for write, place in pairwise(cycle) if isinstance(place, int)]
+        seen, forked = zip(*steps, strict=True)
+        findings.record_violation("long-fork", partial(_describe_fork, forked, seen), *forked)
 
 
-def _compare_groups(one: _ReadGroup, other: _ReadGroup, keys: AbstractSet[Value], findings: Findings) -> None:
-    """Record a fork if the two groups rank two of their shared `keys` in opposite orders."""
-    late = len(one.reads), len(other.reads)
-    ranked = sorted((one.first.get(key, late[0]), other.first.get(key, late[1]), repr(key), key) for key in keys)
-    highest: tuple[int, int, str, Value] | None = None
-    for _rank, equal in groupby(ranked, key=lambda item: item[0]):
-        alike = [*equal]
-        if highest is not None and alike[0][1] < highest[1]:
-            # One group sees the first key without the second, and the other group sees the reverse.
-            first, second = one.reads[highest[0]], other.reads[alike[0][1]]
-            findings.record_violation("long-fork", partial(_describe_fork, first, second, [highest[3]], [alike[0][3]]), first, second)
-            return
-        if highest is None or alike[-1][1] > highest[1]:
-            highest = alike[-1]
+def _shows_write_among_keys(operation: Operation) -> bool:
+    told: Any = operation.result
+    return operation.ok and reads_several_keys(operation) and any(value is not None for _function, _key, value in told)
 
 
 def _is_read(told: Any) -> bool:
     return isinstance(told, tuple) and bool(told) and isinstance(told[0], tuple) and bool(told[0]) and told[0][0] == "r"
 
 
-def _describe_fork(one: Operation, other: Operation, first: Iterable[Value], second: Iterable[Value]) -> str:
-    x, y = (min(map(render, keys)) for keys in (first, second))
-    return f"{describe_completion(one)} shows {x} and not {y}, and {describe_completion(other)} shows {y} and not {x}"
+def _describe_fork(reads: Sequence[Operation], seen: Sequence[Value]) -> str:
+    """Describe reads of which each shows its key in `seen`, and not that of the next one."""
+    shows = zip(reads, seen, [*seen[1:], seen[0]], strict=True)
+    return ", and ".join(f"{describe_completion(read)} shows {render(key)} and not {render(missed)}" for read, key, missed in shows)

@@ -49,7 +49,8 @@ class Monotonic(Workload):
     timestamp.  The checker requires that:
 
     - In every read, a greater timestamp has a greater value, and no value repeats.
-    - The last read to complete contains every row that was acknowledged before it began.
+    - The last read to complete contains every row that was acknowledged before it began.  Each add has a row of its own, unless it
+      repeats the argument of another.
     - No read contains a row whose add failed.
 
     An add's row is its result, or else its argument.  A bare number as argument counts as a row only if reads return bare values and no add
@@ -89,13 +90,15 @@ class Monotonic(Workload):
                 add, other = failed.get(shown, (None, 0))
                 if add is not None and (read.completed or 0) < other:
                     findings.record_violation("aborted-read", partial(_describe_aborted, read, shown, add), add, read, items=[shown])
+        acknowledged = [one for one in adds if one.completed is not None and one.ok and one.completed < final.invoked]
         added = 0
-        for one in adds:
-            if one.completed is not None and one.ok and one.completed < final.invoked:
-                value = _added_value(one, bare)
-                added += value is not None
-                if value is not None and value not in there:
-                    note_lost(value, one, reads, final, self._kp_read_values, findings)
+        for one in acknowledged:
+            value = _added_value(one, bare)
+            added += value is not None
+            if value is not None and value not in there:
+                note_lost(value, one, reads, final, self._kp_read_values, findings)
+        if not findings:
+            _check_row_count(acknowledged, final, len(there), findings)
         if findings:
             return findings.verdict()
         return self._kp_valid_verdict(
@@ -171,6 +174,15 @@ class Monotonic(Workload):
                     findings.record_violation(
                         "nonmonotonic", partial(_describe_decrease, read, earlier, later), read, items=[later.value, earlier.value]
                     )
+
+
+def _check_row_count(acknowledged: Sequence[Operation], final: Operation, rows: int, findings: Findings) -> None:
+    """Record a loss if there are fewer rows than adds, as when one add has overwritten the row of another with the same value."""
+    inserting = [one for one in acknowledged if one.result is not False]
+    adds = sum(one.argument is None for one in inserting) + len({one.argument for one in inserting} - {None})
+    if rows < adds:
+        shown = f"shows {count_noun(rows, 'row')}, after {count_noun(adds, 'acknowledged add')}"
+        findings.record_violation("lost", lambda: f"{describe_completion(final)} {shown}", inserting[-1], final)
 
 
 def _index_failed_adds(adds: Sequence[Operation], bare: bool) -> dict[int, tuple[Operation, int]]:

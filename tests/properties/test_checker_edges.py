@@ -155,3 +155,8 @@ def test_only_a_violation_that_no_later_call_can_undo_stops_a_run(seen, stops):
     assert any(monitor.feed(event) is not None for event in tale.events) is stops
     assert (monitor.so_far() is not None) is stops
     assert monitor.finish().status == "invalid"
+
+
+@pytest.mark.parametrize(("index", "status"), [(None, "invalid"), (False, "invalid"), (0, "valid")])
+def test_an_acknowledged_issue_has_an_index(index, status):
+    assert judge(p.Linearizable(p.IssuanceLedger()), tell(("issue", ("r", "digest"), index))) == status

@@ -343,3 +343,14 @@ def test_progress_that_a_fault_turned_off_judges_nothing_and_lacks_nothing():
     steps = [Happening("strike", "n1", (("fault", "bit-rot"),)), CALM, Call("read", outcome=INFO)]
     judged = count(p.Progress(not_after=frozenset({"bit-rot"})), steps)
     assert (judged.count, list_unmet(judged)) == (0, [])
+
+
+@pytest.mark.parametrize(
+    ("prop", "steps", "need"),
+    [
+        (p.KafkaLog(final_polls=False), [Call("send", ("k", "a"), 0), Call("poll", None, ())], "a poll that returns a message"),
+        (p.LongFork(), [txn(("w", "x", 1)), txn(("r", "x", 1))], "a successful transaction that reads two keys"),
+    ],
+)
+def test_a_search_needs_reads_that_could_show_the_anomaly(prop, steps, need):
+    assert list_unmet(reduce(Judged.add, [count(prop, steps)] * FAILURE_LIMIT)) == [need]

@@ -175,11 +175,9 @@ def sums(operations: Operations) -> set[int]:
 
 def forks(operations: Operations) -> bool:
     reads = [{part[1]: part[2] for part in one.result} for one in operations if one.ok and isinstance(one.result, tuple)]
-    return any(
-        one[x] is not None and one[y] is None and other[x] is None and other[y] is not None
-        for one, other in permutations(reads, 2)
-        for x, y in permutations([key for key in one if key in other], 2)
-    )
+    before = {(x, y) for read in reads for x, y in permutations(read, 2) if read[x] is not None and read[y] is None}
+    orders = permutations({key for pair in before for key in pair})
+    return not any(all(order.index(x) < order.index(y) for x, y in before) for order in orders)
 
 
 # -- rows in the order of timestamps: all pairs -------------------------------------------------------------

@@ -6,6 +6,8 @@ A class takes the oldest copy that has it.  So the classes of a test suite share
 from __future__ import annotations
 
 import atexit
+import os
+import threading
 from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import suppress
@@ -25,6 +27,9 @@ _origins: list[Origin] = []
 """The open origins, oldest first."""
 
 _uses = count()
+
+_lock = threading.RLock()
+"""Held while `_origins` changes, because threads may check histories at the same time."""
 
 
 class Origin:
@@ -73,18 +78,20 @@ def keep_origin(kind: type) -> None:
 
 def find_origin(kind: type) -> Origin:
     """Return the origin of a class.  Fork the process if no origin has the class."""
-    owning = (origin for origin in _origins if kind in origin.kinds)
-    able = (origin for origin in _origins if origin.server.has_class(kind))
-    origin = next(owning, None) or next(able, None) or _open_origin(kind)
-    origin.kinds.add(kind)
-    origin.last_use = next(_uses)
-    return origin
+    with _lock:
+        owning = (origin for origin in _origins if kind in origin.kinds)
+        able = (origin for origin in _origins if origin.server.has_class(kind))
+        origin = next(owning, None) or next(able, None) or _open_origin(kind)
+        origin.kinds.add(kind)
+        origin.last_use = next(_uses)
+        return origin
 
 
 def renew_origin(kind: type) -> None:
     """Give a class a copy of the process as it is now.  The other classes of its origin keep that."""
-    find_origin(kind).kinds.remove(kind)
-    _open_origin(kind)
+    with _lock:
+        find_origin(kind).kinds.remove(kind)
+        _open_origin(kind)
 
 
 def _open_origin(kind: type) -> Origin:
@@ -94,6 +101,16 @@ def _open_origin(kind: type) -> Origin:
         unused.server.close()
     _origins.append(Origin(kind))
     return _origins[-1]
+
+
+def _replace_lock() -> None:
+    """Give a forked process a free lock, because the thread that held the old one does not exist there."""
+    global _lock  # noqa: PLW0603
+    _lock = threading.RLock()
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_replace_lock)
 
 
 @atexit.register

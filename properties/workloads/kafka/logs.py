@@ -97,6 +97,12 @@ class PartitionLog:
         """Return the operation that sent `value`, or None if there is not exactly one candidate."""
         return None if value in self.repeated else self.attempts.get(value)
 
+    def was_polled(self, offset: int | None, value: Value) -> bool:
+        """Return True if a poll may have returned this message.  Equal values at different offsets are different messages."""
+        if offset is None or value not in self.repeated:
+            return value in self.seen
+        return (offset, value) in self.shown or (None, value) in self.shown
+
     def record_skip(self, first: int, last: int) -> None:
         """Record that a consumer polled positions `first` and `last` but none between them."""
         self.skipped[first + 1] = self.skipped.get(first + 1, 0) + 1
@@ -289,6 +295,7 @@ class Logs:
         """Record aborted and unexpected reads among the messages that were polled before any send of them was seen."""
         for one, key, message in self._early:
             log = self.by_key[key]
+            log.shown.add(message)
             attempt, failed = log.attempts.get(message[1]), log.failed.get(message[1])
             if attempt is not None and attempt.invoked < (one.completed or 0):
                 continue
@@ -318,6 +325,15 @@ class Logs:
                 polls = [one for offset in shown for one in self.find_first_poll(key, (offset, value))]
                 self._findings.record_violation("duplicate", describe, *sender, *polls, items=[value])
 
+    def find_unplaced(self) -> tuple[Value, Message] | None:
+        """Return the key and the first polled message whose offset neither a send nor a poll has shown, or None."""
+        keys = {key for key, log in self.by_key.items() if not log.seen <= log.offsets.keys()}
+        for one, key, messages in self.polls() if keys else ():
+            for message in messages or ():
+                if one.ok and key in keys and message[1] not in self.by_key[key].offsets:
+                    return key, message
+        return None
+
     def unpolled_sends(self) -> tuple[list[int], list[int]]:
         """Return the acknowledged but unpolled sends, as two lists of indices for `message_at`.
 
@@ -327,7 +343,7 @@ class Logs:
         unseen: list[int] = []
         for number, (one, key, offset, value) in enumerate(self.sends()):
             log = self.by_key[key]
-            if value not in log.seen and (offset is not None or one.outcome is OK):
+            if not log.was_polled(offset, value) and (offset is not None or one.outcome is OK):
                 highest = log.highest[0]
                 (passed if offset is not None and highest is not None and offset <= highest else unseen).append(number)
         return passed, unseen

@@ -42,13 +42,14 @@ from functools import partial
 from typing import ClassVar
 
 from ...history import Operation, Value
+from ...judged import Need, list_attempted_need
 from ...models.revealing import RevealingOperations
 from ...verdict import Verdict
 from ..findings import Findings, count_noun, describe_completion
 from ..workload import NO_FINAL_READ, Workload
 from .clients import follow_consumers, follow_producers
 from .logs import Logs, Sent, describe_message
-from .messages import Message, has_poll
+from .messages import Message, has_poll, parse_polls
 from .transactions import CYCLES, note_cycles
 
 __all__ = ["KINDS", "KafkaLog"]
@@ -65,6 +66,7 @@ class KafkaLog(Workload):
     """Kafka-style logs: `send((k, v)) -> offset`, `poll() -> {k: ((offset, v), ...)}`, `txn` of both, `assign(keys)`, `subscribe(keys)`.
 
     All sends and polls must agree on one order of each key's messages.  No message may be lost, duplicated, skipped or polled out of order.
+    The verdict is `unknown` if no poll returns a message, or if the offset of a polled message is never shown.
 
     Evidence kinds: Jepsen's names, such as `lost-write`, `duplicate`, `poll-skip` and `G1c`.  `KINDS` lists them all.  Cost: O(n log n) in
     the messages sent and polled.
@@ -83,7 +85,9 @@ class KafkaLog(Workload):
     lasting: ClassVar[frozenset[str]] = frozenset(KINDS) - {"lost-write", "unseen"}
 
     def _kp_find_revealing(self) -> RevealingOperations:
-        return RevealingOperations(("poll", "txn"), has_poll, "poll, alone or in a txn")
+        return RevealingOperations(
+            ("poll", "txn"), has_poll, "poll, alone or in a txn", list_further_needs=partial(_list_message_need, self.name)
+        )
 
     def _check_operations(self, operations: Sequence[Operation]) -> Verdict:
         findings = Findings(self.name, *KINDS)
@@ -113,6 +117,12 @@ class KafkaLog(Workload):
                 f"{count_noun(len(unseen), 'message')} like this)"
             )
             return self._kp_unknown_verdict(f"{what}: it is lost, or the history ends too early (set final_polls to decide)")
+        if unplaced := logs.find_unplaced():
+            return self._kp_unknown_verdict(
+                f"{describe_message(*unplaced)} has no offset in its send or its polls, so its order is unknown"
+            )
+        if not any(log.seen for log in logs.by_key.values()):
+            return self._kp_untested_verdict("no poll returned a message")
         besides = f"; {count_noun(len(unseen), 'acknowledged message')} not polled" if unseen else ""
         return self._kp_valid_verdict(f"{count_noun(logs.polled, 'poll')} in the order of {count_noun(len(logs.by_key), 'log')}{besides}")
 
@@ -129,6 +139,12 @@ class KafkaLog(Workload):
             for send, key, message in map(logs.message_at, unseen):
                 findings.record_violation("unseen", partial(_describe_unseen, send, key, message), send, items=[message[1]])
         return excused
+
+
+def _list_message_need(name: str, operations: Sequence[Operation]) -> list[Need]:
+    polls = [one for one in operations if one.ok and has_poll(one)]
+    is_met = any(messages for one in polls for _key, messages in parse_polls(name, one))
+    return list_attempted_need("a poll that returns a message", met=is_met, failures=len(polls))
 
 
 def _describe_lost(logs: Logs, send: Operation, key: Value, message: Message) -> str:

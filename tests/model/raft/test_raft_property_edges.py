@@ -75,3 +75,31 @@ def test_a_monitor_keeps_a_violation_after_a_fault_that_would_have_excused_it():
     for event in (*told(("n1", {"term": 5}), ("n1", 2, {"term": 1})), Incident(2, 0.2, "strike", None, {"fault": "bit-rot"})):
         monitor.feed(event)
     assert monitor.finish().status == "invalid"
+
+
+def test_a_new_host_may_report_that_it_has_no_vote_in_term_zero():
+    assert judge(PersistentState(), ("n1", {"term": 0, "vote": (0, None)})) == "valid"
+
+
+@pytest.mark.parametrize(("again", "status"), [("n3", "invalid"), ("n1", "valid")])
+def test_the_vote_of_an_earlier_term_must_not_change(again, status):
+    votes = [("n1", {"vote": vote}) for vote in ((1, "n1"), (2, "n2"), (1, again))]
+    assert judge(PersistentState(), *votes) == status
+
+
+@pytest.mark.parametrize(("entry", "status"), [("1x", "invalid"), ("2a", "valid")])
+@pytest.mark.parametrize("order", [1, -1])
+def test_a_commit_of_another_log_is_not_hidden_by_a_higher_one(order, entry, status):
+    commits = [("n1", {"term": 2, "commit": 2} | log(1, "2a", "2b")), ("n2", {"term": 2, "commit": 1} | log(1, entry))]
+    assert judge(LeaderCompleteness(), *commits[::order], ("n1", leads(3))) == status
+
+
+@pytest.mark.parametrize(("first", "status"), [(1, "invalid"), (2, "valid")])
+def test_a_leader_must_keep_a_committed_entry_after_its_election(first, status):
+    elected = ("n1", {"term": 1, "commit": 1} | log(1, "1a")), ("n1", leads(2))
+    assert judge(LeaderCompleteness(), *elected, ("n1", log(first, "2b"))) == status
+
+
+@pytest.mark.parametrize(("chain", "status"), [("x", "invalid"), ("a", "valid")])
+def test_a_snapshot_must_keep_an_applied_entry(chain, status):
+    assert judge(StateMachineSafety(), ("n1", log(1, "1a") | {"applied": (1, "a")}), ("n1", {"snapshot": (1, 1, chain)})) == status

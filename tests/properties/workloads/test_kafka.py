@@ -286,3 +286,20 @@ def test_offsets_that_contradict_each_other_order_no_transactions() -> None:
     tale = Tale().did("a", "send", ("k", 1), 5).did("b", "send", ("k", 2), 3).did("b", "send", ("k", 3), 3)
     evidence = invalid(ISOLATED, polls(tale, (None, 1)), "inconsistent-offsets")
     assert not any("G0" in line for line in evidence.lines)
+
+
+def test_a_poll_of_one_message_does_not_stand_for_an_equal_one() -> None:
+    twice = (0, "a"), (1, "a")
+    invalid(KafkaLog(final_polls=True), polls(sent(*twice), twice[0]), "unseen", "at offset 1")
+    invalid(LOG, polls(sent(*twice), twice[1]), "lost-write", "at offset 0")
+    early = Tale().begin("c1", "poll").did("p1", "send", ("k", "a"), 0).did("p1", "send", ("k", "a"), 1)
+    valid(LOG, early.end("c1", (("k", twice),)))
+
+
+def test_messages_without_any_offset_have_no_known_order() -> None:
+    tale = Tale().did("p1", "send", ("k", "a")).did("p1", "send", ("k", "b"))
+    unknown(LOG, polls(tale, (None, "b"), (None, "a"), (None, "a")), "'b' in 'k' has no offset")
+
+
+def test_polls_that_are_always_empty_test_nothing() -> None:
+    unknown(KafkaLog(final_polls=False), polls(sent(*THREE)), "no poll returned a message")

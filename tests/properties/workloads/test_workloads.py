@@ -141,14 +141,31 @@ def test_groups_that_overlap_may_fork_too() -> None:
 
 
 @pytest.mark.medium
-def test_too_many_groups_that_overlap_are_not_compared() -> None:
+def test_many_groups_that_overlap_are_decided() -> None:
     tale = Tale()
     for first in range(24):
         tale.did("c1", "txn", (("w", first, 1),), None)
         for others in combinations(range(first + 1, 24), 2):
             rest = tuple(("r", key, None) for key in others)
             tale.did("c1", "txn", (("r", first, None), *rest), (("r", first, 1), *rest))
-    unknown(LongFork(), tale, "reads are of too many overlapping groups of keys to compare them all")
+    valid(LongFork(), tale)
+
+
+def test_three_reads_may_fork_although_no_two_of_them_do() -> None:
+    tale = written("x", "y", "z").did("c2", "txn", *read_of(x=1, y=None)).did("c3", "txn", *read_of(y=1, z=None))
+    valid(LongFork(), tale)
+    evidence = invalid(LongFork(), tale.did("c4", "txn", *read_of(z=1, x=None)), "long-fork", "shows 'z' and not 'x'")
+    assert sorted(evidence.operations) == [3, 4, 5]
+
+
+@pytest.mark.parametrize("read", [read_of(x=1), read_of(x=None, y=None)])
+def test_reads_that_could_not_fork_test_nothing(read) -> None:
+    unknown(LongFork(), written("x", "y").did("c2", "txn", *read), "no read of two or more keys shows a write")
+
+
+def test_a_read_must_answer_for_each_key() -> None:
+    with pytest.raises(SpecificationError, match="a read returns its micro-operations"):
+        LongFork().judge(written("x", "y").did("c2", "txn", read_of(x=1, y=1)[0], read_of(x=1)[1]).operations)
 
 
 def test_forks_need_writes_that_happened_once() -> None:
@@ -158,12 +175,12 @@ def test_forks_need_writes_that_happened_once() -> None:
     invalid(LongFork(), written("x", "x").did("c2", "txn", *read_of(x=7)), "unexpected", "shows 'x' = 7, which had not been written")
     early = Tale().begin("c2", "txn", read_of(x=1)[0]).did("c1", "txn", (("w", "x", 1),)).end("c2", read_of(x=1)[1])
     unknown(LongFork(), early.did("c1", "txn", (("w", "x", 1),)), "'x' is written twice")
-    valid(LongFork(), written("x").did("c1", "txn", (("w", "x", 2),), None, FAIL).did("c2", "txn", *read_of(x=1)))
+    valid(LongFork(), written("x").did("c1", "txn", (("w", "x", 2),), None, FAIL).did("c2", "txn", *read_of(x=1, y=None)))
     invalid(LongFork(), written("x").did("c2", "txn", *read_of(x=2)), "unexpected", "shows 'x' = 2, which had not been written by then")
-    valid(LongFork(), Tale().did("c1", "txn", (("w", "x", 1),), (("r", "x", 1),)).did("c2", "txn", *read_of(x=1)))
+    valid(LongFork(), Tale().did("c1", "txn", (("w", "x", 1),), (("r", "x", 1),)).did("c2", "txn", *read_of(x=1, y=None)))
     failed = Tale().did("c1", "txn", (("w", "x", 1),), None, FAIL).did("c2", "txn", *read_of(x=1))
     invalid(LongFork(), failed, "aborted-read", "did not write")
-    valid(LongFork(), Tale().did("c1", "txn", (("w", "x", 1),), None, INFO).did("c2", "txn", *read_of(x=1)))
+    valid(LongFork(), Tale().did("c1", "txn", (("w", "x", 1),), None, INFO).did("c2", "txn", *read_of(x=1, y=None)))
     unknown(LongFork(), written("x"), "nothing was ever read")
     with pytest.raises(SpecificationError, match="a transaction is either one write"):
         LongFork().judge(Tale().did("c1", "txn", (("w", "x", 1), ("r", "y", None))).operations)
@@ -218,6 +235,17 @@ def test_bare_values_can_be_lost_or_aborted(echoes: bool) -> None:
     invalid(Monotonic(), tale.did("c2", "read", None, (1,)), "lost", "2 was added by c1's add (operation 1")
     invalid(Monotonic(), Tale().did("c1", "add", 1, None, FAIL).did("c2", "read", None, (1,)), "aborted-read", "did not add")
     invalid(Monotonic(), Tale().did("c1", "add", None, 1).did("c2", "read", None, ()), "lost")
+
+
+@pytest.mark.parametrize("results", [(row(1, 10), row(1, 11)), (1, 1), (None, None)])
+def test_each_acknowledged_add_needs_a_row_of_its_own(results) -> None:
+    tale = Tale().did("c1", "add", None, results[0]).did("c2", "add", None, results[1])
+    invalid(Monotonic(), tale.did("c3", "read", None, (row(1, 11),)), "lost", "shows 1 row, after 2 acknowledged adds")
+
+
+def test_an_add_that_is_repeated_or_refused_needs_no_row() -> None:
+    tale = Tale().did("c1", "add", row(1, 10)).did("c1", "add", row(1, 10)).did("c2", "add", None, False)
+    valid(Monotonic(), tale.did("c3", "read", None, (row(1, 10),)))
 
 
 def test_a_number_that_need_not_be_a_row_is_not_taken_for_one() -> None:
