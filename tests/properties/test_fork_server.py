@@ -5,11 +5,14 @@ import os
 import select
 import signal
 import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from functools import partial
 
 import pytest
 
 from killpoint.properties._support.fork_server import ForkServer, NoAnswerError
+from killpoint.properties.models.plain import origins
 
 NUMBERS = []
 
@@ -80,3 +83,18 @@ def test_an_interrupted_call_ends_its_child(start, tmp_path):
         signal.signal(signal.SIGUSR1, before)
     with os.fdopen(reader, "rb") as pipe:
         assert select.select([pipe], [], [], 30)[0]
+
+
+def test_threads_that_check_one_model_at_once_share_one_server(monkeypatch):
+    both_are_forking = threading.Barrier(2, timeout=0.05)
+
+    class SlowServer:
+        def __init__(self):
+            with suppress(threading.BrokenBarrierError):
+                both_are_forking.wait()
+
+    monkeypatch.setattr(origins, "ForkServer", SlowServer)
+    monkeypatch.setattr(origins, "_origins", [])
+    with ThreadPoolExecutor(2) as pool:
+        first, second = pool.map(origins.find_origin, [SlowServer, SlowServer])
+    assert first is second
