@@ -10,7 +10,7 @@ from collections.abc import Sequence
 
 from ..history import Operation, Value, call_text, render, safe_repr
 from ..specification import Call, Refusal, Specification, SpecificationError, State, call_of
-from ..values.kinds import Snapshot
+from ..values.kinds import SCALARS, Snapshot
 from ..values.parts import list_parts
 from .suffix_model import find_plain_model
 
@@ -58,9 +58,13 @@ class TransitionTable:
         classes = []
         for operation in operations:
             call = call_of(operation)
-            # Calls of a plain class are equal if they differ only in arguments that it ignores, such as request ids.
-            seen = call if self.plain is None else call._replace(argument=self.plain.make_request(call).argument)
-            argument_type = _type_signature(seen.argument)
+            if self.plain is None:
+                seen = call
+                argument_type = _type_signature(call.argument)
+            else:
+                # Calls of a plain class are equal if they differ only in arguments that it ignores, such as request ids.
+                seen = call._replace(argument=self.plain.make_request(call).argument)
+                argument_type = _describe_exactly(seen.argument)
             number = numbers.setdefault((seen, argument_type, _type_signature(call.result)), len(numbers))
             if number == len(self.calls):
                 # Validate the call now, because the search may end without ever reaching it.
@@ -142,3 +146,14 @@ def _type_signature(value: Value) -> Value:
     if isinstance(value, Snapshot):
         return type(value), *map(_type_signature, list_parts(value) or ())
     return type(value)
+
+
+def _describe_exactly(value: Value) -> Value:
+    """Return a key that also has what `==` ignores and a method can read, such as a dict's order or a field with `compare=False`."""
+    kind = type(value)
+    if kind in SCALARS:
+        return kind, value
+    parts = list_parts(value)
+    if parts is None:
+        return kind, safe_repr(value)
+    return kind, *map(_describe_exactly, parts)

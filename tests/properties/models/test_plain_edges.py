@@ -1,14 +1,15 @@
 """Each comparison between a plain class and a history, beside a history that differs only in that point."""
 
 from collections import deque
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from decimal import Decimal
 from enum import Enum
 
 import pytest
 from test_plain_classes import BOOK, LOST, LongTaken, Rooms, Taken, judge
 
 from killpoint import Recorder, any_of, any_value
-from killpoint.properties import Linearizable, SpecificationError
+from killpoint.properties import Linearizable, SpecificationError, Status
 from killpoint.properties.models.plain.instances import InstanceCopier
 
 
@@ -146,3 +147,49 @@ def test_an_exception_given_to_fail_is_checked_as_a_refusal(error):
     with log.call("c1", "book", (1, "ann")) as attempt:
         attempt.fail(error)
     assert Linearizable(Rooms).judge(log.history().operations).status == "invalid"
+
+
+@dataclass
+class Entry:
+    number: float
+    note: object = field(default="", compare=False)
+
+
+class Cell:
+    def __init__(self):
+        self.value = None
+
+    def put(self, value):
+        self.value = value
+
+    def get(self):
+        return self.value
+
+    def show(self):
+        return repr(self.value)
+
+
+@pytest.mark.parametrize(
+    ("one", "other"),
+    [
+        ([1], (1,)),
+        ({"a": 1, "b": 2}, {"b": 2, "a": 1}),
+        (Entry(1, "a"), Entry(1, "b")),
+        (Decimal("1.0"), Decimal("1.00")),
+    ],
+)
+def test_a_method_can_distinguish_equal_arguments(one, other):
+    first = [("put", one, None), ("show", None, repr(one)), ("put", 0, None), ("put", other, None)]
+    assert judge(Cell, *first, ("show", None, repr(other))).status is Status.VALID
+    assert judge(Cell, *first, ("show", None, repr(one))).status is Status.INVALID
+
+
+@pytest.mark.parametrize("value", [{"a": float("nan")}, [float("nan")], Entry(float("nan"))])
+def test_a_nan_in_a_container_is_neither_a_violation_nor_a_fault_of_the_model(value):
+    assert judge(Cell, ("put", value, None)).status is Status.VALID
+    with pytest.raises(SpecificationError, match=r"the argument of p0 put .* equals nothing, not even itself"):
+        judge(Cell, ("put", value, None), ("get", None, value))
+
+
+def test_a_nan_in_a_field_that_is_not_compared_hides_no_violation():
+    assert judge(Cell, ("put", Entry(1, float("nan")), None), ("get", None, Entry(2))).status is Status.INVALID
