@@ -19,7 +19,7 @@ from .grpc_status import RESPONSE_LIMIT
 from .messages import Operation, ReplayEvent, encode
 from .records import MAX_DEPTH, decode_value
 from .transactions import TooLarge, check_number
-from .values import MOST, MalformedError, round_trip_value
+from .values import MOST, MalformedError, UnparsableError, round_trip_value
 
 __all__ = ["PATH", "Change", "check_readable", "decode_apply", "encode_apply", "encode_text"]
 
@@ -122,7 +122,7 @@ def decode_apply(data: bytes) -> tuple[str, list[Change]]:
                     # A repeated name hides its first member from the checks, and that member may be too deep for a later read.
                     changes[place] = (*change[:3], _encode_text(value))
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
-        raise MalformedError(f"the request is not a valid transaction: {error}") from None
+        raise UnparsableError(f"the request is not a valid transaction: {error}") from None
     if not txn_id:
         raise MalformedError("the request is not a valid transaction: it has no id")
     return txn_id, changes

@@ -105,7 +105,7 @@ def _read_service(data: bytes) -> str:
     try:
         return str(_Request.FromString(data).service)
     except (DecodeError, UnicodeDecodeError):
-        raise RpcError(Status.INVALID_ARGUMENT, "the bytes are not a valid HealthCheckRequest message") from None
+        raise RpcError(Status.INTERNAL, "the bytes are not a valid HealthCheckRequest message") from None
 
 
 def _encode_status(status: str) -> bytes:

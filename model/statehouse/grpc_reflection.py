@@ -25,7 +25,7 @@ def _answer_reflection_request(request_type: Any, response_type: Any, data: byte
     try:
         request = request_type.FromString(data)
     except (DecodeError, UnicodeDecodeError):
-        raise RpcError(Status.INVALID_ARGUMENT, "the bytes are not a valid ServerReflectionRequest message") from None
+        raise RpcError(Status.INTERNAL, "the bytes are not a valid ServerReflectionRequest message") from None
     kind = request.WhichOneof("message_request")
     if kind is None:
         raise RpcError(Status.INVALID_ARGUMENT, "the reflection request asks for nothing")

@@ -131,7 +131,7 @@ class Server:
     """A server that dispatches calls by path, `/package.Service/Method`.
 
     `explain` converts a method's exception into the error for the client.  If it returns None, the exception is a bug.  The server then
-    logs it and ends only that call, with status INTERNAL.
+    logs it and ends only that call, with status UNKNOWN.
     """
 
     portion = CHUNK
@@ -439,8 +439,10 @@ class _Connection:
             if self._unfinished > UNFINISHED:
                 raise RpcError(Status.RESOURCE_EXHAUSTED, _TOO_MUCH)
             return None
+        if found is None and body:
+            raise RpcError(Status.INTERNAL, "the request ends within a message")
         if found is None or found[1] != len(body):
-            raise RpcError(Status.INTERNAL, "the request is not exactly one message")
+            raise RpcError(Status.UNIMPLEMENTED, "the request is not exactly one message")
         return found[0]
 
     def _buffer_requests(self, call: _CallState, event: Data) -> None:
@@ -533,7 +535,7 @@ class _Connection:
         if told is not None:
             return told
         self._server.log(f"defect: {call.path.decode('latin-1')} failed: {type(error).__name__}: {error}")
-        return RpcError(Status.INTERNAL, f"the daemon has a defect: {type(error).__name__}: {error}")
+        return RpcError(Status.UNKNOWN, f"the daemon has a defect: {type(error).__name__}: {error}")
 
     def _send_response(self, call: _CallState, answer: bytes) -> None:
         if self._calls.pop(call.stream, None) is not None:

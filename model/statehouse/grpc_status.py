@@ -123,7 +123,7 @@ def read_timeout(field: bytes) -> float | None:
         return None
     digits, unit = field[:-1], field[-1:]
     if unit not in _UNITS or not digits.isdigit() or len(digits) > 8:
-        raise RpcError(Status.INVALID_ARGUMENT, f"grpc-timeout is {field!r}, but must be up to 8 digits and one of H, M, S, m, u, n")
+        raise RpcError(Status.INTERNAL, f"grpc-timeout is {field!r}, but must be up to 8 digits and one of H, M, S, m, u, n")
     return int(digits) * _UNITS[unit]
 
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, fields
 from typing import Any, NamedTuple, TypeVar
 
 from .descriptors import DecodeError, find_class
-from .values import ORDERED_POOL, Json, MalformedError, check_text, read_object, round_trip_value, write_object
+from .values import ORDERED_POOL, Json, MalformedError, UnparsableError, check_text, read_object, round_trip_value, write_object
 
 __all__ = [
     "COMMIT_TS",
@@ -368,7 +368,7 @@ def _parse_protobuf(kind: type[Any], data: bytes) -> Any:
     try:
         return _LAYOUTS[kind].wire_type.FromString(data)
     except (DecodeError, UnicodeDecodeError):  # the library's own wording differs between its versions
-        raise MalformedError(f"the bytes are not a valid {_WIRE_NAMES[kind]} message, or it is nested too deeply") from None
+        raise UnparsableError(f"the bytes are not a valid {_WIRE_NAMES[kind]} message, or it is nested too deeply") from None
 
 
 def _from_wire(kind: type[M], wire: Any) -> M:

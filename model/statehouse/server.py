@@ -40,6 +40,7 @@ from .grpc_status import RESPONSE_LIMIT, RpcError, Status
 from .messages import COMMIT_TS, ERROR, SERVICE
 from .records import DEFAULT_NAMESPACE, InvalidValueError, decode_cell
 from .storage import DamageError
+from .values import UnparsableError
 
 __all__ = ["Service", "listen", "serve"]
 
@@ -53,6 +54,7 @@ _STATUSES: tuple[tuple[type[Exception], Status, str], ...] = (
     (UnknownOutcomeError, Status.UNKNOWN, "OUTCOME_UNKNOWN"),
     (StorageError, Status.RESOURCE_EXHAUSTED, "STORAGE_ERROR"),
     (InvalidValueError, Status.INVALID_ARGUMENT, "INVALID_REQUEST"),
+    (UnparsableError, Status.INTERNAL, "INVALID_REQUEST"),
     (m.MalformedError, Status.INVALID_ARGUMENT, "INVALID_REQUEST"),
     (TrimmedError, Status.OUT_OF_RANGE, "HISTORY_TRIMMED"),
     (DamageError, Status.DATA_LOSS, "DAMAGED_DATA"),

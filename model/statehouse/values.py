@@ -15,7 +15,8 @@ from typing import Any, TypeAlias
 
 from .descriptors import STATEHOUSE, STRUCT, build_pool, find_class
 
-__all__ = ["DEPTH", "MOST", "ORDERED_POOL", "Json", "MalformedError", "check_text", "read_object", "round_trip_value", "write_object"]
+__all__ = ["DEPTH", "MOST", "ORDERED_POOL", "Json", "MalformedError", "UnparsableError"]
+__all__ += ["check_text", "read_object", "round_trip_value", "write_object"]
 
 Json: TypeAlias = "bool | int | float | str | Sequence[Json] | Mapping[str, Json] | None"
 
@@ -34,6 +35,10 @@ _DEEP_LISTS = "the value is nested too deeply: the limit is about 45 levels of l
 
 class MalformedError(ValueError):
     """The bytes are not a valid message, or a value cannot be put into a message."""
+
+
+class UnparsableError(MalformedError):
+    """The bytes cannot be parsed.  gRPC has another status for this than for an invalid field."""
 
 
 def _build_ordered_pool() -> Any:

@@ -186,10 +186,11 @@ def test_a_message_beyond_the_limit_is_refused_before_it_has_come() -> None:
 WRONG = {
     "another method": ("Fly", frame(b""), (), Status.UNIMPLEMENTED, "there is no method /statehouse.v1.StatehouseService/Fly"),
     "a compressed message": ("Health", b"\1\0\0\0\0", (), Status.UNIMPLEMENTED, "compressed"),
-    "no message": ("Health", b"", (), Status.INTERNAL, "exactly one message"),
-    "two messages": ("Health", frame(b"") * 2, (), Status.INTERNAL, "exactly one message"),
-    "bytes that are no message": ("Commit", frame(b"\x0a\xff"), (), Status.INVALID_ARGUMENT, "not a valid CommitRequest"),
-    "a strange deadline": ("Health", frame(b""), ((b"grpc-timeout", b"soon"),), Status.INVALID_ARGUMENT, "up to 8 digits"),
+    "no message": ("Health", b"", (), Status.UNIMPLEMENTED, "exactly one message"),
+    "two messages": ("Health", frame(b"") * 2, (), Status.UNIMPLEMENTED, "exactly one message"),
+    "half a message": ("Health", frame(b"ab")[:-1], (), Status.INTERNAL, "ends within a message"),
+    "bytes that are no message": ("Commit", frame(b"\x0a\xff"), (), Status.INTERNAL, "not a valid CommitRequest"),
+    "a strange deadline": ("Health", frame(b""), ((b"grpc-timeout", b"soon"),), Status.INTERNAL, "up to 8 digits"),
 }
 
 
@@ -374,7 +375,7 @@ def test_a_bug_in_one_method_ends_its_call_and_is_logged() -> None:
         async with await Channel.open("server", 50051) as channel:
             with pytest.raises(RpcError, match="ZeroDivisionError") as raised:
                 await channel.call(encode_request_headers("/a", "server"), b"")
-            assert raised.value.status is Status.INTERNAL
+            assert raised.value.status is Status.UNKNOWN
             assert await channel.call(encode_request_headers("/b", "server"), b"same") == b"same"
         host.observe(done=True)
 
