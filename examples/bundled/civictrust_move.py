@@ -20,12 +20,12 @@ NEW = "--cluster=%2Fmoved"
 """The option that selects the restored cluster."""
 
 
-def restore() -> int:
-    return civictrust(["restore", str(HOME / "nightly"), f"--cluster={HOME}"])
+def restore(*options: str) -> int:
+    return civictrust(["restore", str(HOME / "nightly"), f"--cluster={HOME}", *options])
 
 
 def restore_when_told(first_attempt: Callable[[], int] = restore) -> None:
-    """Restore the backup.  The second attempt has the new address, so the old node is out of its reach."""
+    """Restore the backup.  The second attempt has the new address, and leaves it to the log to stop the old node."""
     if FOLDER.exists():
         return
     while not fetch_configuration("moved"):
@@ -36,7 +36,7 @@ def restore_when_told(first_attempt: Callable[[], int] = restore) -> None:
         download(file, HOME / file)
     assert first_attempt() == 3, "restore succeeds although the old majority answers"
     change_address()
-    assert restore() == 0
+    assert restore("--stop-old-nodes") == 0
     (HOME / "n1").rename(FOLDER)
     os.sync()
 

@@ -37,7 +37,7 @@ def boot_without_revocations(host: Host) -> object:
 
 def restore_without_asking() -> int:
     change_address()
-    return restore()
+    return restore("--stop-old-nodes")
 
 
 def boot_without_asking(host: Host) -> object:

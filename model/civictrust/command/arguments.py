@@ -168,6 +168,7 @@ def _add_restore_arguments(command: argparse.ArgumentParser) -> None:
     command.add_argument(
         "--revocations", type=Path, action="append", default=[], metavar="FILE", help="another operator's revocations.json; may be repeated"
     )
+    command.add_argument("--stop-old-nodes", action="store_true", help="let the log stop old nodes that serve at other addresses, for good")
     _add_key_option(command)
 
 

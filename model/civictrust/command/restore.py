@@ -63,7 +63,7 @@ from .members import choose_restored_members
 from .output import count, show
 from .revocations import read_revocations
 from .roster import list_chosen_members
-from .survivors import find_survivors, refuse_old_majority
+from .survivors import find_survivors, refuse_old_majority, refuse_shared_log
 from .verify import build_trust
 
 LOST = "later documents and rotations are lost, and so is any later revocation that another folder has recorded"
@@ -85,6 +85,8 @@ def run(options: Namespace) -> int:
     nodes = [read(folder / NODE, Node) for folder in folders]
     recorded = [*read_revocations(options.cluster)]
     for path in options.revocations:
+        if not path.exists():
+            raise BadInputError(f"--revocations {path}: there is no such file; copy revocations.json from that operator's folder")
         recorded += read(path, Revocations).revocations
     for folder in folders:
         _require_empty(folder, "; if only the transparency log is lost, use --log-only")
@@ -115,6 +117,8 @@ def run(options: Namespace) -> int:
                 running = [node.epoch for node in survivors.nodes.values()]
                 plan = plan_restore(options.cluster, checkpoint, names, members, now(), log_epoch=survivors.log_epoch, running=running)
                 refuse_old_majority(survivors.nodes, plan.epoch)
+                if not options.stop_old_nodes:
+                    refuse_shared_log(survivors.log_nodes, plan.epoch)
                 with _undoing_after_error() as written:
                     if rebuild:
                         notes = [*_rebuild_log(log, checkpoint.leaves, ledger, plan.epoch if plan.majority else 0), LOST_LEAVES]

@@ -47,6 +47,12 @@ class LogHost(WatchedHost):
                 write(self.data / EPOCH, Epoch(self.epoch, established=True))
                 self._established = True
 
+    def report(self) -> Value:
+        """Return the answer to the `SERVICE` request, with the addresses to which the log repeats an announcement."""
+        report = super().report()
+        assert isinstance(report, tuple)
+        return (*report, ("nodes", tuple((name, str(self._members[name])) for name in self._nodes)))
+
     def is_replaced(self, epoch: int) -> bool:
         """Return True if a later epoch has had a leader."""
         return epoch < self.epoch

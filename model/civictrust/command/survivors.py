@@ -15,9 +15,12 @@ from ..health import Mode
 from .cluster import LOCAL
 from .epochs import read_epoch
 from .errors import BadInputError
-from .installation import CLUSTER, DATA, LOG, Cluster, Node, parse_address, read
+from .installation import CLUSTER, DATA, LOG, NODE, Cluster, Node, parse_address, read
 
-__all__ = ["RunningNode", "Survivors", "find_survivors", "refuse_old_majority"]
+__all__ = ["RunningNode", "Survivors", "find_survivors", "refuse_old_majority", "refuse_shared_log"]
+
+Place = tuple[str, str]
+"""The name and the address of a process."""
 
 
 class RunningNode(NamedTuple):
@@ -29,45 +32,83 @@ class RunningNode(NamedTuple):
 
 
 class Survivors(NamedTuple):
-    """The nodes that answer, by name, and the transparency log's epoch, which is 0 if it is unknown."""
+    """The processes that answer.
+
+    Attributes:
+        nodes: The nodes at this folder's addresses, by name.
+        log_nodes: The nodes at the transparency log's addresses.  The log stops them when it learns of a later epoch.
+        log_epoch: The log's epoch, or 0 if it is unknown.
+    """
 
     nodes: Mapping[str, RunningNode]
+    log_nodes: Mapping[str, RunningNode]
     log_epoch: int
 
 
 def find_survivors(home: Path, nodes: Sequence[Node]) -> Survivors:
-    """Ask every address in `cluster.json` and in the configurations of `nodes`, which may differ."""
+    """Ask every address in `cluster.json` and in the configurations of `nodes`, which may differ.  Then ask those that the log uses."""
     files: list[Node | Cluster] = [*nodes]
     if (home / CLUSTER).exists():
         files.append(read(home / CLUSTER, Cluster))
     places = list(dict.fromkeys(place for file in files for place in (*file.nodes.items(), (LOG, file.log))))
-    with ThreadPoolExecutor(len(places)) as threads:
-        reports = list(threads.map(partial(_request_facts, nodes[0].cluster), places))
-    running = {}
+    reports = _request_all(nodes[0].cluster, places)
     log_epoch = read_epoch(home / LOG / DATA, LOG).number
-    for (name, _), facts in zip(places, reports, strict=True):
-        match {"epoch": 0, **facts}:
-            case {"epoch": int(epoch)} if name == LOG:
+    log_places: list[Place] = []
+    for (name, _), facts in reports.items():
+        match {"epoch": 0, "nodes": (), **facts}:
+            case {"epoch": int(epoch), "nodes": tuple(addresses)} if name == LOG:
                 log_epoch = max(log_epoch, epoch)
-            case {"epoch": int(epoch), "members": tuple(members), "leader": leader, "mode": mode}:
-                running[name] = RunningNode(epoch, members, leader is not None and mode != Mode.MINORITY)
-    return Survivors(running, log_epoch)
+                log_places += addresses
+    all_reports = reports | _request_all(nodes[0].cluster, [place for place in log_places if place not in reports])
+    log_nodes = _read_nodes({place: all_reports[place] for place in log_places})
+    return Survivors(_read_nodes(reports), log_nodes, log_epoch)
 
 
 def refuse_old_majority(nodes: Mapping[str, RunningNode], epoch: int) -> None:
     """Raise `BadInputError` if nodes outside the restore's `epoch` can still issue documents."""
+    if names := _find_old_majority(nodes, epoch):
+        raise BadInputError(
+            f"nothing was restored: a majority of the nodes still serves ({names} answered), and would go on issuing; "
+            "stop them first, or repair a single node as in DEAD DISK in recovery-runbook.txt"
+        )
+
+
+def refuse_shared_log(log_nodes: Mapping[str, RunningNode], epoch: int) -> None:
+    """Raise `BadInputError` if the restore's `epoch` would stop a working cluster through its transparency log."""
+    if names := _find_old_majority(log_nodes, epoch):
+        raise BadInputError(
+            f"nothing was restored: a majority at other addresses still serves with the same log ({names} answered), "
+            f"and would stop for good; for a trial, copy {LOG}/{NODE} here and run civictrust address {LOG}=HOST:PORT; "
+            "to replace those nodes, stop them or add --stop-old-nodes"
+        )
+
+
+def _find_old_majority(nodes: Mapping[str, RunningNode], epoch: int) -> str:
+    """Name the nodes outside `epoch` that can still issue documents, or return ""."""
     for node in nodes.values():
         if node.epoch == epoch:
             continue
         peers = [name for name, other in nodes.items() if other.epoch == node.epoch and name in node.members]
         if node.has_leader or 2 * len(peers) > len(node.members):
-            raise BadInputError(
-                f"nothing was restored: a majority of the nodes still serves ({', '.join(peers)} answered), and would go on issuing; "
-                "stop them first, or repair a single node as in DEAD DISK in recovery-runbook.txt"
-            )
+            return ", ".join(peers or nodes)
+    return ""
 
 
-def _request_facts(cluster: str, place: tuple[str, str]) -> dict[str, Value]:
+def _read_nodes(reports: Mapping[Place, Mapping[str, Value]]) -> dict[str, RunningNode]:
+    running = {}
+    for (name, _), facts in reports.items():
+        match {"epoch": 0, **facts}:
+            case {"epoch": int(epoch), "members": tuple(members), "leader": leader, "mode": mode}:
+                running[name] = RunningNode(epoch, members, leader is not None and mode != Mode.MINORITY)
+    return running
+
+
+def _request_all(cluster: str, places: Sequence[Place]) -> dict[Place, dict[str, Value]]:
+    with ThreadPoolExecutor(max(1, len(places))) as threads:
+        return dict(zip(places, threads.map(partial(_request_facts, cluster), places), strict=True))
+
+
+def _request_facts(cluster: str, place: Place) -> dict[str, Value]:
     name, address = place
     try:
         with ServiceConnection(parse_address(address), cluster, timeout=LOCAL, name=name) as connection:

@@ -189,6 +189,27 @@ def test_one_node_of_a_higher_epoch_does_not_stop_a_restored_majority(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.smoke
+def test_a_trial_restore_needs_its_own_log_or_a_request_to_stop_the_old_nodes(tmp_path):
+    with cluster(tmp_path / "old", "--nodes", 1) as old:
+        issue(old, "first")
+        assert old.run("checkpoint", tmp_path / "backup").code == 0
+        trial = RealCluster(shutil.copytree(old.folder, tmp_path / "trial", ignore=shutil.ignore_patterns("data", "lock")))
+        with socket.create_server(("127.0.0.1", 0)) as node, socket.create_server(("127.0.0.1", 0)) as log:
+            node_address, log_address = f"n1=127.0.0.1:{node.getsockname()[1]}", f"log=127.0.0.1:{log.getsockname()[1]}"
+        assert trial.run("address", node_address).code == 0
+        refused = trial.run("restore", tmp_path / "backup")
+        assert (refused.code, "the same log (n1 answered)" in refused.complaint) == (3, True), refused
+        assert not (trial.folder / "n1" / "data").exists()
+        assert "no such file" in trial.run("restore", tmp_path / "backup", "--revocations", tmp_path / "typo").complaint
+
+        successor = RealCluster(shutil.copytree(trial.folder, tmp_path / "successor"))
+        assert successor.run("restore", tmp_path / "backup", "--stop-old-nodes").code == 0
+        assert trial.run("address", log_address).code == 0
+        assert trial.run("restore", tmp_path / "backup").code == 0
+
+
+@pytest.mark.slow
 @pytest.mark.real_time
 @pytest.mark.smoke
 def test_a_majority_that_the_restore_missed_gets_nothing_anchored(tmp_path):
