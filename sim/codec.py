@@ -44,6 +44,7 @@ from .faults import RollingRestart
 from .faults.installed import INSTALLED, find_kind
 from .fs.models import LEGACY, MODELS
 from .recording.certificates import RealValidity
+from .scenario.argument_pools import list_choices
 from .scenario.intent import check_start, to_unix_time
 from .scenario.schedule_validation import find_unknown_names, operations_of
 from .schedule import (
@@ -87,6 +88,7 @@ __all__ = [
     "encode",
     "escape_for_json",
     "header",
+    "list_choices",
     "locate_field",
     "name_slice",
     "read",
@@ -564,7 +566,9 @@ class _Decoder:
         if not self._has_tags or not isinstance(data, dict) or SOURCE not in data:
             return self._read_value(data, annotation)
         source = msgspec.convert(data[SOURCE], SecretSource)
-        return source.fetch(repr(name[:40]), choices, self._read_value) if self._fetches_secrets else None
+        if not self._fetches_secrets:
+            return None
+        return source.fetch(repr(name[:40]), [] if source.choice is None else list_choices(choices), self._read_value)
 
     def _read_value(self, data: object, annotation: object = None) -> Value:
         if not self._has_tags:

@@ -8,7 +8,7 @@ from __future__ import annotations
 import json
 import os
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 import msgspec
 
@@ -36,14 +36,14 @@ class SecretSource(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unkno
     template: tuple[str, ...] = ()
     json_variable: str = ""
 
-    def fetch(self, place: str, choices: object, decode: Callable[[object], Value]) -> Value:
-        """Return the value.  `choices` is its declaration in the scenario, and `decode` restores tagged JSON.
+    def fetch(self, place: str, choices: Sequence[Value], decode: Callable[[object], Value]) -> Value:
+        """Return the value.  `choices` are those that the scenario lists, and `decode` restores tagged JSON.
 
         Raises:
             ValueError: The source lacks the value.  The message begins with `place`, and quotes no secret.
         """
         if self.choice is not None:
-            if not isinstance(choices, list | tuple) or not 0 <= self.choice < len(choices):
+            if not 0 <= self.choice < len(choices):
                 raise ValueError(
                     f"{place} holds a secret, so the file has only its position, {self.choice}; the scenario must list it there"
                 )

@@ -2,16 +2,20 @@
 
 A strategy can only be drawn from inside a running test.  So a test with a fixed seed collects a pool of examples, and schedules pick from
 that pool.  Its values depend on the version of Hypothesis.  Saved schedules carry their arguments, so they do not depend on the pool.
+Only a secret is stored as its position in `list_choices`.
 """
 
 from __future__ import annotations
 
+import json
 import warnings
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from functools import lru_cache
 from typing import TYPE_CHECKING
 
 from ...properties.history import Value
+from ...properties.values import StoreError, to_json
 from ...properties.values.snapshots import take_template
 from ..base.hypothesis_constants import exclude_own_constants
 from . import ScenarioError
@@ -19,7 +23,7 @@ from . import ScenarioError
 if TYPE_CHECKING:
     from hypothesis.strategies import SearchStrategy
 
-__all__ = ["POOL", "argument_pool"]
+__all__ = ["POOL", "argument_pool", "list_choices"]
 
 POOL = 100
 """Examples in a pool."""
@@ -42,6 +46,24 @@ def argument_pool(strategy: object, seed: int = 0) -> list[Value]:
     except InvalidArgument as error:
         use = "a strategy takes `unique` and `any_key` as st.just(unique) and st.just(any_key)"
         raise ScenarioError(f"cannot draw an argument from a strategy: {error} ({use})") from error
+
+
+def list_choices(source: object) -> list[Value]:
+    """Return the values that an argument or a setting lists.  A strategy lists them if it has fewer than `POOL`, as `st.just` has.
+
+    A strategy's values are sorted by their JSON, because the order of a pool depends on the version of Hypothesis.
+    """
+    if isinstance(source, list | tuple):
+        return list(source)
+    try:
+        pool = argument_pool(source)
+    except ScenarioError:
+        return []
+    values = {}
+    for value in pool if len(pool) < POOL else ():
+        with suppress(StoreError):
+            values[json.dumps(to_json(value))] = value
+    return [values[text] for text in sorted(values)]
 
 
 @lru_cache(maxsize=256)

@@ -79,9 +79,15 @@ class Stopping(Service):
 
 
 class Drawing(Service):
-    @operation(item=st.just(("api_key", TOKEN)))
+    @operation(item=st.integers().map(lambda number: ("api_key", f"{TOKEN}{number}")))
     async def send(self, client, item):
         return await client.request("db", item and "stop", timeout=1)
+
+
+class Sampling(Service):
+    @operation(item=st.sampled_from([("api_key", TOKEN), Card("ash", TOKEN)]) | st.just(f"Bearer {TOKEN}"))
+    async def send(self, client, item):
+        return await client.request("db", 0, timeout=1)
 
 
 class Configured(Service):
@@ -166,6 +172,15 @@ def test_a_failure_warns_of_a_secret_without_a_source(killpoint):
     ended = killpoint("explore", f"{__file__}:Drawing", "--seed=1", "--jobs=1")
     assert "holds a secret in `api_key`, which its replay needs" in ended.out
     assert load(list_leaks(TOKEN)[0]).comparison == "same failure"
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize("item", [("api_key", TOKEN), Card("ash", TOKEN), f"Bearer {TOKEN}"], ids=["pair", "field", "header"])
+def test_a_secret_that_a_strategy_lists_is_stored_as_its_position(item, capsys):
+    schedule = Schedule(f"{__file__}:Sampling", 1, (Call(0.1, "c1", "send", {"item": item}),))
+    Run(run(schedule, Sampling), Sampling).save("saved")
+    assert (capsys.readouterr().err, list_leaks(TOKEN)) == ("", [])
+    assert codec.read(Path("saved"), Sampling).schedule.actions == schedule.actions
 
 
 def save_with(token, item=0):

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from ...properties._secrets.masking import list_secrets
 from ...properties.history import Value
 from ...properties.values import Decoder, RestoreError, StoreError, to_json
-from ...sim.codec import SecretSource, escape_for_json, name_slice
+from ...sim.codec import SecretSource, escape_for_json, list_choices, name_slice
 from ...sim.scenario import OperationSpec, Scenario
 from ...sim.scenario.schedule_validation import operations_of
 from ...sim.schedule import Action, Call, Inject, Load, Schedule, Trigger
@@ -88,7 +88,7 @@ def _withhold_call(call: Call, operations: Mapping[str, OperationSpec]) -> Call:
 def _find_choice(value: Value, choices: object) -> SecretSource | None:
     """Find a value in its declaration.  The stored forms are compared, because `==` may ignore the field with the secret."""
     text = _encode(value)
-    for position, choice in enumerate(choices if isinstance(choices, list | tuple) else ()):
+    for position, choice in enumerate(list_choices(choices)):
         if choice is value or (text and _encode(choice) == text):
             return SecretSource(choice=position)
     return None
