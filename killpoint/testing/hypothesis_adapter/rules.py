@@ -41,7 +41,8 @@ def separate_names(kind: type[RuleBasedStateMachine]) -> Any:
     Saved steps find a rule by that name.  Rules from one factory, and lambdas, would all have the same.
     """
     setup = kind.setup_state()
-    counts = Counter(each.function.__name__ for each in (*setup.rules, *setup.initializers, *setup.invariants))
+    members: list[Any] = [*setup.rules, *setup.initializers, *setup.invariants]
+    counts = Counter(each.function.__name__ for each in members)
     if counts.total() == len(counts):
         return setup
     for name, member in inspect.getmembers(kind):
