@@ -161,6 +161,7 @@ class Machine:
         self.last_loss = UnsyncedLoss(0, 0)  # the effect of the latest power loss
         self.external_cuts = 0  # how many active faults cut it off, other than those of links within the system
         self.moves = 0  # how often its address has changed
+        self.after_restart: list[Callable[[], None]] = []  # each is called once, at the next restart
         self.slow = 0.0  # seconds that the machine pauses after each slice
         self.memory_limits = MemoryLimits()
         self.clock = MachineClock(self, world.config.wall_clock_start)

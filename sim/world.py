@@ -739,6 +739,8 @@ class World:
         if not machine.alive and machine.role not in (SPARE, REMOVED):
             machine.boot()
             self.event_log.emit("restart", machine.name, cause, {"incarnation": machine.incarnation})
+            while machine.after_restart:
+                machine.after_restart.pop(0)()
             self.wake(machine, self.now)
 
     def pause(self, machine: Machine, cause: int | None = None) -> None:

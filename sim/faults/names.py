@@ -112,9 +112,9 @@ class AddressChange(Fault, frozen=True):
         return cls(target=target_of(random, cast), stale=stale, duration=downtime_of(random))
 
     def describe(self) -> str:
-        """Return a description such as `address-change n1, lookups stale for 2 s`."""
+        """Return a description such as `address-change n1 (stale lookups: 2 s)`."""
         text = f"{self.kind()} {self.target}"
-        return f"{text}, lookups stale for {self.stale:g} s" if self.stale else text
+        return f"{text} (stale lookups: {self.stale:g} s)" if self.stale else text
 
     def _kp_measure_length(self) -> float:
         return round(super()._kp_measure_length() + self.stale, 9)
@@ -127,21 +127,28 @@ class AddressChange(Fault, frozen=True):
         return msgspec.structs.replace(self, stale=stale, duration=min(self.duration or downtime, downtime))
 
     def strike(self, world: World) -> FaultOutcome:
-        """Kill and move the targeted hosts.  Restart them after `duration`, and publish their addresses `stale` seconds later."""
+        """Kill and move the targeted hosts.  Restart them after `duration`, and publish each address `stale` seconds after the restart."""
+        action = world.strike_action
 
         def move(machine: Machine) -> str:
             world.kill(machine, cause=world.strike_index)
             address = machine.move()
             machine.external_cuts += 1
+            machine.after_restart.append(partial(publish_later, machine, machine.moves))  # a script can restart it sooner
             world.end_later(self.duration, partial(world.restart, machine))
-            world.end_later(self.duration + self.stale if self.duration else 0.0, partial(publish, machine, machine.moves))
             return f"now at {address}"
+
+        def publish_later(machine: Machine, moves: int) -> None:
+            if self.stale:
+                world.schedule_end(world.now + self.stale, action, partial(publish, machine, moves))
+            else:
+                publish(machine, moves)
 
         def publish(machine: Machine, moves: int) -> None:
             world.resolver.publish(machine, moves)
             machine.external_cuts -= 1
 
-        machines = world.resolve_several(self.target, world.strike_action)
+        machines = world.resolve_several(self.target, action)
         return strike_hosts(world, [machine for machine in machines if machine.original is None], move)  # a twin has no address of its own
 
 

@@ -133,6 +133,22 @@ def test_lookups_return_the_old_address_until_it_is_no_longer_stale(front):
     assert lines[:10] == ["10.0.0.2"] * 4 + ["10.1.0.2"] * 5 + ["10.2.0.2"]
 
 
+@pytest.mark.parametrize("stale", [0, 2])
+@pytest.mark.parametrize("duration", [0, 50])
+def test_the_stale_time_begins_with_an_early_restart(stale, duration):
+    move = faults.AddressChange("store", stale=stale, duration=duration)
+    lines = list_printed(named_clients.look_up_in_thread, 0.5, move, 1, faults.Restart("store"), 5)
+    assert lines[:6] == ["10.0.0.2 0"] * (2 + stale) + ["10.1.0.2 0"] * (4 - stale)
+
+
+def test_a_move_ends_when_its_address_is_published():
+    with Cluster(create_scenario(store)) as cluster:
+        cluster.inject(faults.AddressChange("store", stale=2, duration=1))
+        cluster.advance(5)
+        (strike,) = cluster.finish().record.strikes
+    assert strike.ended == strike.time + 3
+
+
 @pytest.mark.parametrize("back", [store, as_process("store")])
 def test_only_the_new_address_answers(back):
     def front(_host):
