@@ -11,6 +11,7 @@ from sim_worlds import STEADY, idle, open_world
 
 from killpoint.explore.generate import generate
 from killpoint.explore.shrink import shrink
+from killpoint.properties.values.snapshots import restore, take_snapshot
 from killpoint.sim import faults
 from killpoint.sim.codec import decode, encode
 from killpoint.sim.devices.clock import EPOCH
@@ -42,14 +43,15 @@ def shape(value):
 @STEADY
 @given(VALUES, st.integers(0, 2**32))
 def test_corruption_keeps_the_shape_and_changes_at_most_one_part(value, number):
-    other = corrupt_value(value, number)
-    assert shape(other) == shape(value)
-    assert corrupt_value(value, number) == other
+    sent = take_snapshot(value)  # the network carries snapshots
+    other = corrupt_value(sent, number)
+    assert shape(restore(other)) == shape(value)
+    assert corrupt_value(sent, number) == other
 
 
-@pytest.mark.parametrize("value", [True, 5, 2.5, "abc", b"abc", (1, "a"), {"k": 1}])
+@pytest.mark.parametrize("value", [True, 5, 2.5, "abc", b"abc", (1, "a"), [1, "a"], {"k": 1}])
 def test_corruption_changes_nonempty_values(value):
-    assert all(corrupt_value(value, number) != value for number in range(64))
+    assert all(restore(corrupt_value(take_snapshot(value), number)) != value for number in range(64))
 
 
 @pytest.mark.medium
