@@ -125,8 +125,10 @@ class TrioEngine:
             # has no effect while nothing else is runnable or due.
             clock, deadlines = self.clock, self._deadlines
             now = clock.world.now + clock.clock.ahead
+            # Both are lower bounds.  Only the heap has the deadlines of a halted slice.  Saved runs depend on the tick that follows the
+            # last slice's deadline, because it drops stale entries, and `choose_lead` reads the result.
             heap = deadlines._heap
-            deadline = heap[0][0] if heap else inf  # possibly stale, but a lower bound
+            deadline = heap[0][0] if heap and heap[0][0] < clock.deadline else clock.deadline
             for _ in _FAST_TURNS:
                 if deadline <= now or runner.waiting_for_idle:
                     break
