@@ -86,7 +86,7 @@ def unknown_of(operation: Operation) -> Call:
 class Refusal:
     """The result of a step that is illegal in the given state, with the reason.
 
-    The message is formatted only when it is read, because a search can create millions of refusals.
+    The message is formatted only when it is read, because a search can create millions of these objects.
 
     Args:
         template: The reason, with one `{}` for each value.  If there are no values, it is used literally, including any braces.
@@ -250,7 +250,7 @@ class Specification(Protocol):
 
         Args:
             state: The current state.
-            call: A call that is refused in `state`.
+            call: A call that is illegal in `state`.
             other: A call that could be linearized before `call`.
         """
         return True
@@ -273,7 +273,7 @@ class Specification(Protocol):
         """Return an equivalent specification with smaller states.  The default returns `self`.
 
         The search remembers every state, so states that grow with the history need quadratic memory.  The result must accept the same
-        steps, but need not explain its refusals.
+        steps, but need not explain why a step is illegal.
 
         Args:
             calls: All calls of the history being searched.
@@ -281,10 +281,10 @@ class Specification(Protocol):
         return self
 
     def in_hindsight(self, operations: Sequence[Operation]) -> Specification:  # noqa: ARG002  # used by subclasses
-        """Return a specification that uses knowledge of the whole history to refuse dead ends early.  The default returns `self`.
+        """Return a specification that uses knowledge of the whole history to prune dead ends early.  The default returns `self`.
 
         For example, a final read may reveal the order of all writes, so the search need not try other orders.  The result must admit the
-        same linearizations of `operations`.  It may refuse any step that cannot be extended to a full linearization, and may treat unneeded
+        same linearizations of `operations`.  It may forbid any step that cannot be extended to a full linearization, and may treat unneeded
         pending calls as no-ops.
 
         Args:

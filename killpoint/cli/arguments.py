@@ -381,7 +381,7 @@ def _add_check_options(command: _Parser) -> None:
     )
     option_help = "set a model option, for example total=100 for bank or initial=0 for register"
     command.add_argument("--option", action="append", default=[], metavar="NAME=VALUE", help=option_help)
-    fault_help = "for a plain class: a failure whose error begins with TEXT was caused by a fault, and is no refusal; repeat the option"
+    fault_help = "for a plain class: a failure whose error begins with TEXT was caused by a fault, not by the data; repeat the option"
     command.add_argument("--fault-error", action="append", default=[], metavar="TEXT", help=fault_help)
     command.add_argument("--isolation", metavar="LEVEL", help="isolation level, such as serializable (default strict-serializable)")
     command.add_argument(

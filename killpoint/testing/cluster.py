@@ -148,7 +148,7 @@ class Cluster:
         mutant: The name of a planted bug.
         settings: Values for the scenario's `settings`.  Each defaults to its first value.
         noise: Random delays, losses and duplicates.  There are none by default.
-        budget: With `"quorum-safe"`, a fault that would impair too many hosts is refused.  With `"unlimited"`, liveness is checked only if
+        budget: With `"quorum-safe"`, a fault that would impair too many hosts is an error.  With `"unlimited"`, liveness is checked only if
             the scenario `survives_outages`.  By default every fault is injected, and liveness is checked if the run stayed quorum-safe.
         check: If False, a violation ends the run without raising, and later actions do nothing.
         persistence: The disks' persistence model, `"posix"` or `"ext4"`.  The default is the scenario's `persistence`.
@@ -310,7 +310,7 @@ class Cluster:
             arguments: Its arguments by name.  One that is declared `unique` may be left out.
 
         Raises:
-            Failed: the operation certainly did not take effect.  A refusal is also the exception that the operation raised.
+            Failed: the operation certainly did not take effect.  A rejection is also the exception that the operation raised.
             Unknown: the operation timed out or lost its connection, so it may or may not have taken effect.
             ScenarioError: there is no such operation or client, or the arguments do not fit.
             ClusterError: the client stayed busy, down or paused.

@@ -329,7 +329,7 @@ class RottingDisk(StatehouseScenario):
 
 
 class LostFiles(StatehouseScenario):
-    """Statehouse with truncated or deleted files.  The daemon must refuse to start, or have all transactions."""
+    """Statehouse with truncated or deleted files.  The daemon must not start unless it has all transactions."""
 
     faults = StatehouseScenario.faults | faults.truncated_files() | missing_files()
     settings: ClassVar[Mapping[str, Sequence[Value]]] = {**StatehouseScenario.settings, "storage": ("log",)}

@@ -229,7 +229,7 @@ class Progress:
     Attributes:
         functions: Check only the operations with these names.  None checks all.
         may_fail: Also accept `fail`, for operations that a healthy system may reject, such as a compare-and-set.
-        not_after: Fault kinds that turn the check off for the rest of the run.  For example, a single server should refuse to start after
+        not_after: Fault kinds that turn the check off for the rest of the run.  For example, a single server should not start after
             `bit-rot`.
     """
 

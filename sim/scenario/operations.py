@@ -61,7 +61,7 @@ def operation(
       missing.  By default, the effect is guessed from the method's name.
     - `may_block=True` says that a call may go unanswered for ever, as with a lock without a lease.  `NoHang` then does not call it.
     - `must_end=True` says that a call ends by itself within its `timeout`, even under faults.  Otherwise `NoHang` fails.
-    - `raises` is the exception class, or a tuple of them, with which the system refuses a call because of its data.  Such a call has the
+    - `raises` is the exception class, or a tuple of them, with which the system rejects a call because of its data.  Such a call has the
       outcome `fail`, and counts as answered.  A plain model must raise the same exception.
 
     Args:

@@ -17,6 +17,6 @@ from .single_faults.nemesis import first_start
 __all__ = ["BUILT_IN"]
 
 _ON_REQUEST = (chains, stale_leader, leader_pause, single_failover, crash_pairs, held_messages, stop_writing, read_again)
-"""These run only when they are named.  No benchmark search was slower without them."""
+"""These run only when they are named."""
 
 BUILT_IN = DEFAULT.named() | {nemesis.name: nemesis for nemesis in (key_theft, lasting_fault, first_start, pause_race, *_ON_REQUEST)}
