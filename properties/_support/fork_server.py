@@ -21,7 +21,7 @@ from typing import Any, NoReturn, TypeVar
 
 from .interruption import check_watcher
 
-if sys.platform != "win32":
+if hasattr(os, "fork"):
     import fcntl
 
 __all__ = ["ForkServer", "NoAnswerError", "is_served", "unpack"]

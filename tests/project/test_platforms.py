@@ -253,7 +253,7 @@ def test_on_an_unknown_python_every_module_that_uses_interpreter_internals_refus
     internals = re.compile(r"pythonapi|from_address|get_referents\(vars|modules\[._frozen_importlib")
     files = [path for folder in ("sim", "killpoint/explore", "killpoint/real") for path in sorted((ROOT / folder).rglob("*.py"))]
     users = [path.relative_to(ROOT).with_suffix("") for path in files if internals.search(path.read_text(encoding="utf-8"))]
-    names = [".".join(("killpoint", *path.parts)) for path in users]
+    names = ["killpoint." + ".".join(path.parts).removeprefix("killpoint.") for path in users]
     assert len(names) > 10
     done = subprocess.run([sys.executable, "-c", NEWER + IMPORT_EACH, *names], capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
