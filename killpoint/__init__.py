@@ -50,7 +50,7 @@ if TYPE_CHECKING:
     from .testing.machines.scenario_machine import machine
     from .visualize import Picture, draw
 
-__version__ = "0.12.0"
+__version__ = "0.13.0"
 
 __all__ = [
     "Boundary",
