@@ -451,9 +451,11 @@ def break_at_row(record: Record, scenario: type[Scenario], row: StoryRow, host: 
     The prompt is post-mortem at the row's event if the row has no source line, or if `host` is not the row's host.
 
     Raises:
-        NoStopError: the host is a process host, or has no task at that moment.
+        NoStopError: the host is a process host, or has no task at that moment, or the row is in the check for hangs.
         DebuggerQuit: the user quit the debugger.
     """
+    if row.is_probe:
+        raise NoStopError(f"row {row.number} is in the check for hangs, which the debugger does not repeat; choose an earlier row")
     _refuse_server(scenario, host or row.host)
     if row.stack and host in (None, row.host):
         # A line can run many times, and only later events show which visit was the last before the row.

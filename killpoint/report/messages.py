@@ -12,7 +12,8 @@ A delivery is *irregular* if it is a duplicate, if the receiver was paused durin
 message on the same link arrived first, or that the flight took far longer than usual for the run.  A routine message can be delivered
 irregularly, and many bugs depend on that.
 
-A body without a type name, such as a number, is labelled as the reply to the last named message in the opposite direction.
+A body without a type name, such as a number, is labelled as the reply to the last named message in the opposite direction,
+unless a client has sent it.
 """
 
 from __future__ import annotations
@@ -25,6 +26,7 @@ from statistics import median
 import msgspec
 
 from ..properties.history import Value
+from ..properties.values.kinds import get_class
 from ..sim.noise import LATENCY
 from ..sim.recording.trace import ServerSegment, TraceEvent
 from .formatting import NAMELESS, clean, duration, message_name, value_text
@@ -97,7 +99,8 @@ def arrows(events: Sequence[TraceEvent]) -> list[Arrow]:
             routine = heard.get(event.host, -1) < last and _repeats(before, body)
             previous[link] = place, body
             name = message_name(body)
-            nameless = name in NAMELESS or isinstance(body, dict)  # its text has its name already
+            is_type = name in NAMELESS and name == get_class(body).__name__  # the command "list" is a name
+            nameless = is_type or isinstance(body, dict)  # its text has its name already
         else:
             start, payload = messages[place]
             routine = series[*link, payload.name].add(start, event.time, payload, heard.get(event.host, -1))
@@ -107,7 +110,7 @@ def arrows(events: Sequence[TraceEvent]) -> list[Arrow]:
         if isinstance(segment, ServerSegment) and (segment.setup or (segment.client_kind and is_bare(segment))):
             routine = True
         if nameless:
-            name = f"{asked[to, event.host]} reply" if (to, event.host) in asked else name
+            name = f"{asked[to, event.host]} reply" if (to, event.host) in asked and event.host not in clients else name
         elif segment is None or not is_bare(segment):
             asked[link] = name
         for copy, end in enumerate(ends.get(place, [None])):

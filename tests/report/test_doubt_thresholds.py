@@ -37,8 +37,8 @@ def test_a_write_that_never_succeeds_voids_a_search_once_chance_cannot_explain_i
     assert weigh("write-never-ok", schedules, operations=operations, writers=["cas", "put"]) == severity
 
 
-def test_a_read_that_never_succeeds_only_warns():
-    assert weigh("operation-never-ok", operations=SERVED | {"scan": {"fail": 99}}, writers=["put"]) == "warning"
+def test_a_read_that_never_succeeds_voids_a_search():
+    assert weigh("operation-never-ok", operations=SERVED | {"scan": {"fail": 99}}, writers=["put"]) == "unknown"
 
 
 @pytest.mark.parametrize(("schedules", "properties", "severity"), [(1, ENDED, "unknown"), (20, FAILED, None), (21, FAILED, "unknown")])
@@ -50,7 +50,7 @@ def test_one_successful_operation_shows_that_the_system_serves():
     assert weigh("nothing-ok", operations={"put": {"fail": 9}} | SERVED) is None
 
 
-@pytest.mark.parametrize(("needs_calls", "severity"), [(True, "warning"), (False, None)])
+@pytest.mark.parametrize(("needs_calls", "severity"), [(True, "unknown"), (False, None)])
 def test_only_a_script_may_make_no_calls(needs_calls, severity):
     assert weigh("no-calls", operations={}, needs_calls=needs_calls) == severity
 
@@ -58,18 +58,18 @@ def test_only_a_script_may_make_no_calls(needs_calls, severity):
 @pytest.mark.parametrize(
     ("verdicts", "code", "severity"),
     [
-        ({"unknown": 1, "valid": 9}, "undecided", "warning"),
-        ({"unknown": 9}, "undecided", "warning"),
+        ({"unknown": 1, "valid": 9}, "undecided", "unknown"),
+        ({"unknown": 9}, "undecided", "unknown"),
         ({"unknown": 10}, "never-decided", "unknown"),
-        ({"unknown": 10, "valid": 1}, "undecided", "warning"),
+        ({"unknown": 10, "valid": 1}, "undecided", "unknown"),
         ({"valid": 10}, "undecided", None),
     ],
 )
-def test_ten_unknown_verdicts_and_no_other_void_a_property(verdicts, code, severity):
+def test_any_unknown_verdict_fails_and_ten_without_another_mean_never_decided(verdicts, code, severity):
     assert weigh(code, properties=ENDED | {"P": verdicts}, judged={"P": Judged(1, "read")}) == severity
 
 
-@pytest.mark.parametrize(("unknown", "severity"), [(1, None), (2, "warning")])
+@pytest.mark.parametrize(("unknown", "severity"), [(1, None), (2, "unknown")])
 def test_a_violation_explains_one_unknown_verdict_of_another_property(unknown, severity):
     assert weigh("undecided", properties=FAILED | {"P": {"unknown": unknown}}) == severity
 
@@ -121,17 +121,17 @@ def test_a_fault_that_the_budget_always_holds_back_warns_if_liveness_was_not_che
 
 
 @pytest.mark.parametrize(
-    ("code", "field", "suspect", "harmless"),
+    ("code", "field", "suspect", "harmless", "severity"),
     [
-        ("server-unused", "servers", 0, 1),
-        ("host-exited", "absent", 1, 0),
-        ("condition-never-held", "conditions", 0, 1),
-        ("nemesis-unused", "nemeses", 0, 1),
-        ("name-never-reported", "aims", 0, 1),
+        ("server-unused", "servers", 0, 1, "warning"),
+        ("host-exited", "absent", 1, 0, "unknown"),
+        ("condition-never-held", "conditions", 0, 1, "warning"),
+        ("nemesis-unused", "nemeses", 0, 1, "unknown"),
+        ("name-never-reported", "aims", 0, 1, "warning"),
     ],
 )
-def test_one_name_among_harmless_ones_warns(code, field, suspect, harmless):
-    assert weigh(code, 21, **{field: {"a": harmless, "b": suspect}}) == "warning"
+def test_one_name_among_harmless_ones_gives_a_doubt(code, field, suspect, harmless, severity):
+    assert weigh(code, 21, **{field: {"a": harmless, "b": suspect}}) == severity
     assert weigh(code, 21, **{field: {"a": harmless, "b": harmless}}) is None
 
 

@@ -107,6 +107,13 @@ def test_a_nameless_body_is_a_reply_to_the_last_named_one() -> None:
     assert [arrow.type for arrow in arrows(trace)] == ["tuple", "audit", "audit reply", "tuple"]
 
 
+def test_a_request_is_not_labelled_as_a_reply() -> None:
+    trace = [TraceEvent(0, 0.0, "invoke", "c1", None, {})]
+    for sender, to, body in [("n1", "c1", "saved"), ("c1", "n1", 7), ("c1", "n1", "list"), ("n1", "c1", [7])]:
+        trace.append(TraceEvent(len(trace), 0.1, "send", sender, None, {"to": to, "body": body}))
+    assert [arrow.type for arrow in arrows(trace)] == ["saved", "int", "list", "list reply"]
+
+
 def test_types_are_counted_with_the_rarest_first() -> None:
     assert message_types(arrows(sends("a", "b", "b", "c", "c", "c"))) == [("a", 1), ("b", 2), ("c", 3)]
 

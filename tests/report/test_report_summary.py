@@ -73,7 +73,7 @@ def test_two_tallies_share_nothing() -> None:
     assert second == Tally()
 
 
-def test_uninjected_faults_and_unsuccessful_operations_get_warnings() -> None:
+def test_uninjected_faults_and_unsuccessful_operations_get_doubts() -> None:
     tally = tally_of([record for record in RECORDS if record.failure is None])
     assert messages(tally) == []
     tally.expect(faults=["pause", "kill"], functions=["read"])
@@ -81,7 +81,7 @@ def test_uninjected_faults_and_unsuccessful_operations_get_warnings() -> None:
     tally.struck["kill"] = {}
     tally.idle["kill"] = {"over-budget": 1_200}
     tally.operations["issue"] = {"info": 7}
-    assert messages(tally)[1] == "kill was never injected in 1,200 attempts."
+    assert "kill was never injected in 1,200 attempts." in messages(tally)
     assert "No issue was ok of 7." in messages(tally)
 
 
@@ -167,7 +167,7 @@ def test_json_has_the_verdict_the_warnings_and_the_counts() -> None:
     [
         ([["valid", "valid"], ["valid", "valid"]], "verdict valid 2 of 2 properties held"),
         ([["valid", "valid"], ["unknown", "invalid"]], "verdict invalid 1 of 2 properties failed: P1"),
-        ([["unknown", "valid"], ["valid", "valid"]], "verdict unknown none of 2 properties failed, 1 undecided: P0"),
+        ([["unknown", "valid"], ["valid", "valid"]], "verdict unknown none of 2 properties failed, but doubts remain: undecided"),
         ([["invalid"]], "verdict invalid 1 of 1 property failed: P0"),
         ([[]], "verdict valid no property was checked"),
     ],
@@ -230,8 +230,8 @@ def test_the_short_summary_keeps_warnings_and_earlier_unknown_verdicts_beside_a_
     with console.capture() as printed:
         console.print(short_summary(tally))
     assert printed.get().splitlines()[2:] == [
+        "unknown [undecided]: Slow: timed out.  Remove the cause to decide 2 of 30 runs.",
         "warning [fault-never-injected]: kill was never injected: it was never tried.  Run more schedules, or remove it from `faults`.",
-        "warning [undecided]: Slow: timed out.  Remove the cause to decide 2 of 30 runs.",
         "verdict invalid  1 of 3 properties failed: Broken",
     ]
 
@@ -335,6 +335,7 @@ def test_a_missing_failover_is_mentioned_only_with_kills(kind, is_mentioned):
 def test_a_pass_counts_its_exceptions_and_an_unknown_verdict_lists_them():
     for verdict, expected in (("valid", "; 2 exceptions failed nothing"), ("unknown", "Logged: KeyError (2 times)")):
         tally = Tally(schedules=1, properties={"P": {verdict: 1}}, reasons={"P": "slow"}, errors={"logged": {"KeyError": 2}})
+        tally.operations["read"] = {"ok": 1}
         out = StringIO()
         Console(file=out, width=200).print(short_summary(tally))
         assert expected in out.getvalue()

@@ -158,6 +158,7 @@ class StoryRow(Struct, frozen=True):
         events: The trace events that the row stands for.
         is_statement: Whether the row is also in the table of statements.
         number: The number that `--row` takes.  It is 0 for the damage of a crash, which only a view adds.
+        is_probe: Whether the row is in the check for hangs, which follows the run.
     """
 
     time: float
@@ -182,6 +183,7 @@ class StoryRow(Struct, frozen=True):
     events: tuple[int, ...] = ()
     is_statement: bool = False
     number: int = 0
+    is_probe: bool = False
 
     def join_outcome(self) -> str:
         """Return the text and the outcome as one phrase."""

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import sys
+from bisect import bisect_left
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from operator import attrgetter
 from types import FrameType, TracebackType
 from typing import Any, NamedTuple
 
@@ -22,6 +24,7 @@ from ....sim.recording.trace import TRACED_BYTES, TraceEvent
 from ....sim.scenario import Scenario
 from ....sim.schedule import Schedule
 from ....sim.world import World
+from ..recording import get_type_name
 from .places import Place
 from .snapshots import MISSING, Copier, Node, describe_change, is_opaque
 from .standard_types import QUEUES
@@ -101,6 +104,7 @@ class Recording:
         stopped_at: The virtual time at which the limit ended the recording, or None.
         skipped: The events after which the code was not recorded, or only in part.
         asserted: The variables of each host's last failed `assert`.
+        raised: By event and name of an exception's class, the number of that event's effects before the first such exception.
     """
 
     record: Record = field(init=False)
@@ -109,11 +113,16 @@ class Recording:
     stopped_at: float | None = None
     skipped: set[int] = field(default_factory=set)
     asserted: dict[str | None, str] = field(default_factory=dict)
+    raised: dict[tuple[int, str], int] = field(default_factory=dict)
 
     @property
     def changes(self) -> list[Change]:
         """The changes of variables."""
         return [effect for effect in self.effects if isinstance(effect, Change)]
+
+    def count_effects(self, index: int, before: int) -> int:
+        """Return the number of effects of the event `index` that come before the position `before`."""
+        return before - bisect_left(self.effects, index, hi=before, key=attrgetter("index"))
 
     def fill_gaps(self, other: Recording) -> None:
         """Take the events that another recording of the same run has more completely."""
@@ -121,6 +130,7 @@ class Recording:
         effects = [each for each in self.effects if each.index not in better] + [each for each in other.effects if each.index in better]
         self.effects = sorted(effects, key=lambda each: each.index)
         self.asserted |= other.asserted
+        self.raised |= {key: count for key, count in other.raised.items() if key[0] in better}
         self.work += other.work
         self.skipped -= better
         if other.stopped_at is None:
@@ -255,10 +265,13 @@ class ChangeRecorder(Listener):
             self._decide(frame, call, call.statement, result)
 
     def fail(self, frame: FrameType, traced: Call, error: BaseException, link: TracebackType | None) -> None:
-        """Record the variables of a failed `assert`."""
+        """Record the position of an exception among the effects, and the variables of a failed `assert`."""
         call = self._calls.get(traced)
         if call is None:
             return
+        index, recording = self._world.event_log.index, self._recording
+        kind = get_type_name(type(error))  # an app defines its classes again in each run
+        recording.raised.setdefault((index, kind), recording.count_effects(index, len(recording.effects)))
         call.raised, statement = True, call.statement
         if statement is not None and type(error) is AssertionError and link is not None and link.tb_next is None:
             known = [(name, value) for name, value in self._copy_operands(frame, call, statement, 2) if value != MISSING]

@@ -140,6 +140,8 @@ class Formatter:
             text, loss = self._read_message(request.answer)
             remarks = [fate] if fate.startswith("delivered") else []
             remarks += [f"answer {loss}"] if loss else []
+            if not loss and self._is_answered_late(request):
+                remarks.append("after the call had ended")
             return f"-> {text}  ({'; '.join(remarks)})" if remarks else f"-> {text}"
         if fate:
             return fate
@@ -147,6 +149,13 @@ class Formatter:
         if deaths:
             return f"no answer before the {deaths[0].kind} at {seconds(deaths[0].time)}"
         return self._unanswered if request.expects_answer else ""
+
+    def _is_answered_late(self, request: Span) -> bool:
+        """Return True if a call had ended before its own request was answered."""
+        if request.answer is None or request.cause is None or request.cause.kind != "call":
+            return False
+        ending = self._endings.get(request.cause.index)
+        return ending is not None and ending.index < request.answer.index
 
     def _describe_step(self, span: Span) -> TraceRow:
         row = TraceRow(span.time, span.host, 0, span.kind, "")

@@ -24,22 +24,25 @@ _LONGEST_OPERAND = 24
 
 
 class ShownEffect(NamedTuple):
-    """An effect, with the number of occurrences of each item that it adds or removes."""
+    """An effect, with the number of occurrences of each item that it adds or removes, and the number of its event's earlier effects."""
 
     effect: Effect
     moves: Mapping[int | str, int]
+    order: int
 
 
 def list_effects(context: Context) -> list[ShownEffect]:
     """Return the effects up to the violation that are worth showing."""
-    recorded = context.recording.effects if context.recording else []
+    if context.recording is None:
+        return []
+    recorded = context.recording.effects
     last = context.trace[-1]
     shown = []
     for place, effect in enumerate(_hide_connection_objects(recorded)):
         if effect.index >= last.index and last.kind in ("complete", "crash"):
             break
         if recorded[place] is context.forgotten or _is_shown(effect):
-            shown.append(ShownEffect(effect, context.items.moves.get(place, {})))
+            shown.append(ShownEffect(effect, context.items.moves.get(place, {}), context.recording.count_effects(effect.index, place)))
     return shown
 
 
@@ -69,7 +72,7 @@ def find_last_touch(context: Context, effects: Sequence[ShownEffect], item: int 
     """Return the position of the last effect that stores or removes an item, or that destroys a file with it."""
     last = None
     files: set[tuple[str, str]] = set()
-    for place, (effect, moves) in enumerate(effects):
+    for place, (effect, moves, _) in enumerate(effects):
         is_moved = item in moves
         if isinstance(effect, Change) and is_moved:
             last = place

@@ -329,10 +329,10 @@ def _make_place(facts: Sequence[Fact]) -> CodePlace:
     texts = [first.text]
     for other in [fact for fact in facts if fact.text != first.text and not (first.kind == "crash" and fact.kind == "exception")][:1]:
         line = other.stack[0].source.line
-        where = [] if line == site.source.line else [f"line {line}"]
+        where = [] if line == site.source.line else [f"at line {line}"]
         if other.host != first.host:
             where.append(f"on {other.host}")
-        texts.append(other.text + (f" ({' '.join(where)})" if where else ""))
+        texts.append(f"{' '.join(where)}: {other.text}" if where else other.text)
     statement = linecache.getline(site.source.file, site.source.line).strip()
     chain = tuple(dict.fromkeys(each.name for each in first.stack))
     return CodePlace(site.name, site.source, statement, first.host, tuple(texts), chain, site.call, kind=first.kind)

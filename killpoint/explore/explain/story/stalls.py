@@ -66,6 +66,7 @@ def add_stalled_call(
     text = clean(f"waits at `{linecache.getline(source.file, source.line).strip()}`")
     index = rows[0].index if rows else wait.event + 1  # after the request that the line sends
     row = StoryRow(wait.began, index, wait.call.host, "wait", text, sources=(source,), stack=() if rows else (source,))
+    row = replace(row, is_probe=bool(rows))
     return replace(story, rows=(*story.rows, *rows, row), places=_drop_unrelated_waits(story, record, source))
 
 
@@ -143,7 +144,7 @@ def _trace_failing_call(record: Record, scenario: type[Scenario], stop: Callable
         is_own = not flight.is_internal() and not flight.is_ordinary() and issubclass(flight.kind, Exception)
         if is_own and cause.list_causes()[-1] is call and cause.host != call.host and flight.index < end.index:
             steps.append(replace(describe_error(flight), index=index, stack=()))
-    return [row, *steps], inquiry.find_wait(call.index, end.time)
+    return [replace(each, is_probe=True) for each in (row, *steps)], inquiry.find_wait(call.index, end.time)
 
 
 def _list_requests(cause: Span) -> Iterator[Span]:

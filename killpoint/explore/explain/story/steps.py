@@ -84,11 +84,15 @@ class Reason(IntEnum):
 
 
 class Step(NamedTuple):
-    """A row, with the root of the chosen request tree that has it."""
+    """A row, with the root of the chosen request tree that has it.
+
+    Changes, decisions and exceptions are not events.  They share the index of the last event, and `order` sorts them after it.
+    """
 
     reason: Reason
     row: StoryRow
     root: Span | None = None
+    order: float = -1
 
 
 def _join_rows(logs: Iterable[LogLine]) -> Iterator[LogLine]:
@@ -172,7 +176,7 @@ class StepFinder:
         """Return True if a span is in a tree that concerns the failure."""
         return self._find_root(span) in self._related
 
-    def _make_step(self, reason: Reason | None, row: StoryRow, span: Span | None) -> Step:
+    def _make_step(self, reason: Reason | None, row: StoryRow, span: Span | None, order: float = -1) -> Step:
         """Return the step of a row with its cause, its call and its functions.  Without a reason, its tree gives it one."""
         root = self._find_root(span)
         if reason is None and root is not None:
@@ -183,7 +187,7 @@ class StepFinder:
             outermost = span.list_causes()[-1]
             operation = self._operations.get(outermost.index) if outermost.kind == "call" else None
             row = replace(row, operation=operation, cause=span.cause.index, reaction=self._describe_cause(span.cause))
-        return Step(reason or Reason.OTHER, row, root)
+        return Step(reason or Reason.OTHER, row, root, order)
 
     def _describe_cause(self, cause: Span) -> str:
         """Return a phrase for the request on which a host acted, or "" for a call or a start."""
@@ -228,14 +232,14 @@ class StepFinder:
                 yield Step(Reason.RESTART, replace(row, text=text))
 
     @cached_property
-    def _effects(self) -> list[tuple[Effect, Reason | None]]:
-        """The recorded effects that are worth showing, each with its reason if it moves an item."""
+    def _effects(self) -> list[tuple[Effect, Reason | None, int]]:
+        """The recorded effects that are worth showing, each with its reason if it moves an item, and its order."""
         context, items = self._context, self._context.items
         shown = list_effects(context)
         touches = {find_last_touch(context, shown, item) for item in items.lost}
         unsynced = find_unsynced(context.trace)
         effects = []
-        for place, (effect, moves) in enumerate(shown):
+        for place, (effect, moves, order) in enumerate(shown):
             reason = None
             if place in touches or any(moves.get(value, 0) < 0 for value in items.values):
                 reason = Reason.REMOVAL
@@ -243,13 +247,13 @@ class StepFinder:
                 reason = self._rate_write(moves)
             elif isinstance(effect, Output) and effect.index in unsynced:
                 reason = Reason.RESTART
-            effects.append((effect, reason))
+            effects.append((effect, reason, order))
         return effects
 
     @cached_property
     def _visits(self) -> Counter[Hashable]:
         """How often each line has had each of its effects."""
-        return Counter(_identify(effect) for effect, _ in self._effects)
+        return Counter(_identify(effect) for effect, _, _ in self._effects)
 
     def _is_wanted(self, effect: Effect) -> bool:
         return self._is_complete or self._visits[_identify(effect)] <= RARE
@@ -264,7 +268,7 @@ class StepFinder:
         evidence = self._context.record.failure.evidence if self._context.record.failure else None
         blamed = evidence.hosts if evidence is not None and not evidence.operations else ()
         spans = {(step.host, step.index, step.change.stack[0]): step for cause in self._causes for step in cause.walk() if step.change}
-        for effect, moved in self._effects:
+        for effect, moved, order in self._effects:
             if not isinstance(effect, Change):
                 continue
             span = spans.get((effect.host, effect.index, effect.stack[0]))
@@ -276,11 +280,11 @@ class StepFinder:
             if reason is None and self._find_root(span) is None and not self._is_wanted(effect):
                 continue
             row = StoryRow(effect.time, effect.index, effect.host, "change", describe_effect(effect), stack=effect.stack)
-            yield self._make_step(reason, row, span)
+            yield self._make_step(reason, row, span, order)
 
     def _find_writes(self) -> Iterator[Step]:
         """Yield the disk operations.  Those of one line are one step, because a commit of SQLite takes ten."""
-        recorded = {effect.index: (effect, moves) for effect, moves in self._effects if isinstance(effect, Output)}
+        recorded = {effect.index: (effect, moves) for effect, moves, _ in self._effects if isinstance(effect, Output)}
         events = [event for event in self._context.trace if event.kind == "disk"]
         events = [event for event in events if event.detail["operation"] not in READS or "failed" in event.detail]
 
@@ -313,16 +317,19 @@ class StepFinder:
 
     def _find_decisions(self) -> Iterator[Step]:
         """Yield the decisions.  The last condition that a host has tested between the request and its wrong answer is context."""
-        decisions = [effect for effect, _ in self._effects if isinstance(effect, Decision)]
+        decisions = [(effect, order) for effect, _, order in self._effects if isinstance(effect, Decision)]
         host, asked = locate_wrong_answer(self._context.record) or ("", inf)
         answered = self._answer.index if self._answer else 0
-        tested = [each for each in decisions if each.condition and each.host == host and each.time >= asked and each.index < answered]
-        for decision in decisions:
+        tested = [each for each, _ in decisions if each.condition and each.host == host and each.time >= asked and each.index < answered]
+        for decision, order in decisions:
             is_last = bool(tested) and decision is tested[-1]
             if is_last or self._is_wanted(decision):
                 text, stack = describe_effect(decision), decision.stack
                 row = StoryRow(decision.time, decision.index, decision.host, "decision", text, sources=stack[:1], stack=stack)
-                yield self._make_step(Reason.TREE, row, self._messages.get(answered)) if is_last else Step(Reason.OTHER, row)
+                if is_last:
+                    yield self._make_step(Reason.TREE, row, self._messages.get(answered), order)
+                else:
+                    yield Step(Reason.OTHER, row, order=order)
 
     def _find_statements(self, entries: Sequence[Entry], carried: Mapping[Entry, Iterable[str]]) -> Iterator[Step]:
         """Yield the SQL statements and Redis commands.  A key that the failure's own statements name counts as a key of the evidence."""
@@ -403,6 +410,7 @@ class StepFinder:
     def _find_errors(self, traced: TracedRun) -> Iterator[Step]:
         """Yield the new exceptions that a host has swallowed, unless it worked for an unrelated call."""
         kinds = {(flight.row.kind, flight.row.origin): flight for flight in list_new_errors(traced.inquiry, traced.record)}
+        raised = self._context.recording.raised if self._context.recording else {}
         for flight, cause, stack in traced.inquiry.errors.values():
             kind = kinds.get((flight.row.kind, flight.row.origin))
             if kind is None or not is_swallowed(flight, self._context.clients) or is_disconnect(flight, cause):
@@ -414,7 +422,8 @@ class StepFinder:
             # A server or a pool handles many exceptions in tasks of its own, mostly those of peers that have left.
             is_routine = all(is_installed(line.file) for line in stack) and flight.is_caught and not flight.ends_loop
             step = Span("error", cause.host, row.time, row.index, cause)
-            yield self._make_step(Reason.TREE if is_routine else Reason.ERROR, row, step)
+            order = raised.get((flight.index, flight.row.kind), 0) - 0.5  # before the effect that followed it
+            yield self._make_step(Reason.TREE if is_routine else Reason.ERROR, row, step, order)
 
     def _find_logs(self) -> Iterator[Step]:
         """Yield the logged errors and warnings, and the last lines that the program itself has logged."""

@@ -30,44 +30,50 @@ _LAST_REPEATS = 2
 """The last steps of one shape that keep their reason, besides the first.  Three attempts show a pattern."""
 _TOGETHER = 0.05
 """The seconds within which hosts that do the same share a row.  That covers a round trip, but not an election or a restart."""
-_AFTER_EVENT = ("change", "decision", "error")
-"""The kinds of step that are no events.  They follow the event whose index they have."""
 _TEXT = 600
 """The most characters of a text.  A row wraps to at most four lines."""
 
 
 def choose_steps(context: Context, traced: TracedRun | None, *, is_complete: bool) -> list[StoryRow]:
-    """Return the ranked steps of a failure, masked.  Without `traced`, they lack their causes, and there are no requests or exceptions."""
+    """Return the ranked steps of a failure in order, masked.  Without `traced`, they lack causes, and there are no requests or exceptions."""
     finder = StepFinder(context, traced, is_complete=is_complete)
     found = finder.list_steps()
     steps = _demote_repeats(_join_equal([step for step in found if step.reason < Reason.RELATED], context))
-    rows = []
-    for (reason, row, _), rank in zip(steps, _rank_steps(steps, finder.roots), strict=True):
-        if reason is Reason.VIOLATION:
-            rows.append(row)
+    chosen = []
+    for step, rank in zip(steps, _rank_steps(steps, finder.roots), strict=True):
+        if step.reason is Reason.VIOLATION:
+            chosen.append(step)
         elif rank <= _MOST_STEPS or is_complete:
-            rows.append(replace(row, rank=rank, is_context=reason >= Reason.TREE, is_detail=rank > _MOST_STEPS))
+            row = replace(step.row, rank=rank, is_context=step.reason >= Reason.TREE, is_detail=rank > _MOST_STEPS)
+            chosen.append(step._replace(row=row))
     details = _order_details([step for step in found if step.reason >= Reason.RELATED], context, is_complete=is_complete)
-    rows += [replace(row, rank=rank, is_context=True, is_detail=True) for rank, row in enumerate(details, len(steps) + 1)]
+    for rank, step in enumerate(details, len(steps) + 1):
+        chosen.append(step._replace(row=replace(step.row, rank=rank, is_context=True, is_detail=True)))
+    rows = [step.row for step in sorted(chosen, key=_locate)]
     return [replace(row, text=clean(row.text, _TEXT), outcome=clean(row.outcome, _TEXT), reaction=clean(row.reaction)) for row in rows]
+
+
+def _locate(step: Step) -> tuple[float, int, float]:
+    """Return the key that sorts steps as they happened."""
+    return step.row.time, step.row.index, step.order
 
 
 def _rank_steps(steps: Sequence[Step], roots: Mapping[Span | None, int]) -> list[int]:
     """Return the rank of each step, from 1."""
     series: defaultdict[Hashable, list[int]] = defaultdict(list)
-    for place, (reason, _, root) in enumerate(steps):
+    for place, (reason, _, root, _) in enumerate(steps):
         series[reason, root if reason in (Reason.TREE, Reason.OTHER_TREE) else None].append(place)
     keys = {}
     for places in series.values():
         for earlier, place in enumerate(places):
-            reason, _, root = steps[place]
+            reason, _, root, _ = steps[place]
             turn = min(2 * (len(places) - 1 - earlier), 2 * earlier + 1)
             keys[place] = max(reason, Reason.ROLE), 0 if reason is Reason.SHARED_ROLE else turn, reason, roots.get(root, len(roots))
     ranks = {place: rank for rank, place in enumerate(sorted(keys, key=keys.__getitem__), 1)}
     return [ranks[place] for place in range(len(steps))]
 
 
-def _order_details(steps: Sequence[Step], context: Context, *, is_complete: bool) -> list[StoryRow]:
+def _order_details(steps: Sequence[Step], context: Context, *, is_complete: bool) -> list[Step]:
     """Return the related steps, and then the rarest and latest.  Those before the first action come last, because every run has them."""
 
     def identify(row: StoryRow) -> Hashable:
@@ -78,7 +84,7 @@ def _order_details(steps: Sequence[Step], context: Context, *, is_complete: bool
     wanted = [step for step in steps if is_complete or step.reason is Reason.RELATED or counts[identify(step.row)] <= RARE]
     joined = _join_equal(wanted, context)
     joined.sort(key=lambda step: (step.reason, step.row.index < context.first_action, counts[identify(step.row)], -step.row.index))
-    return [step.row for step in (joined if is_complete else joined[:_MOST_DETAILS])]
+    return joined if is_complete else joined[:_MOST_DETAILS]
 
 
 def _join_equal(steps: Iterable[Step], context: Context) -> list[Step]:
@@ -86,7 +92,7 @@ def _join_equal(steps: Iterable[Step], context: Context) -> list[Step]:
     bounds = [event.index for event in context.trace if event.kind in ("strike", "invoke")]
     groups: list[list[Step]] = []
     latest: dict[Hashable, list[Step]] = {}
-    for step in sorted(steps, key=lambda step: (step.row.time, step.row.index, step.row.kind in _AFTER_EVENT)):
+    for step in sorted(steps, key=_locate):
         row = step.row
         sender = row.host if row.receivers else ""
         key = bisect_right(bounds, row.index), sender, row.kind, row.text, row.outcome, row.operation, row.sources
@@ -104,14 +110,14 @@ def _join_equal(steps: Iterable[Step], context: Context) -> list[Step]:
         count = len(group) if len(group) > max(len(hosts), len(receivers)) else 1
         events = tuple(index for step in group for index in step.row.events)
         row = replace(group[0].row, others=tuple(hosts)[1:], receivers=tuple(receivers), count=count, events=events)
-        joined.append(Step(min(step.reason for step in group), row, group[0].root))
+        joined.append(group[0]._replace(reason=min(step.reason for step in group), row=row))
     return joined
 
 
 def _demote_repeats(steps: Sequence[Step]) -> list[Step]:
     """Give the last reason to the steps in the middle of a series, such as the heartbeats that carry a value again and again."""
     series: defaultdict[Hashable, list[int]] = defaultdict(list)
-    for place, (reason, row, _) in enumerate(steps):
+    for place, (reason, row, _, _) in enumerate(steps):
         host = row.host if row.kind in ("role", "restart") else ""
         series[reason, row.kind, host, row.operation, row.sources or row.text.partition(" ")[0]].append(place)
     repeats = {place for places in series.values() for place in places[1:-_LAST_REPEATS]}
