@@ -226,8 +226,9 @@ class EventLog:
         self.trace.append(TraceEvent(index, self.world.now, kind, host, cause, detail))
 
     def amend(self, index: int, more: Mapping[str, Value]) -> None:
-        """Add details to an earlier trace event, such as the outcome of a fault.  Tracing must be on."""
-        assert self.trace is not None
+        """Add details to an earlier trace event, such as the outcome of a fault."""
+        if self.trace is None:  # the recovery probes are not traced, but connections from the run continue in them
+            return
         for place in range(len(self.trace) - 1, -1, -1):
             event = self.trace[place]
             if event.index <= index:

@@ -19,12 +19,12 @@ import trio
 import trustme
 from cryptography import x509
 
-from killpoint import Scenario, app
+from killpoint import Scenario, app, faults, operation
 from killpoint.report.answers.traffic import read_traffic
 from killpoint.report.failures.notes import note_lines
 from killpoint.report.wire.http import read_http_requests
 from killpoint.sim.cpython import openssl
-from killpoint.sim.schedule import Schedule
+from killpoint.sim.schedule import Call, Inject, Schedule
 from killpoint.sim.session import run
 
 pytestmark = [pytest.mark.medium, pytest.mark.skipif(not openssl.AVAILABLE, reason="this Python hides OpenSSL's functions")]
@@ -132,6 +132,35 @@ def test_a_library_trusts_the_file_that_only_its_own_host_names(name):
     for text in (show_traffic(record), "\n".join(note_lines(record))):
         assert "other rejected the certificate of api (unable to get local issuer certificate)" in text
         assert TOKEN not in text
+
+
+def test_a_handshake_of_a_traced_run_may_be_rejected_during_the_untraced_probes():
+    def shop(host):
+        while True:
+            plain = socket.create_connection(("api", 443))
+            plain.setblocking(False)
+            with ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).wrap_socket(plain, server_hostname="api", do_handshake_on_connect=False) as sock:
+                for pause in (10, 0):
+                    with suppress(ssl.SSLError):
+                        sock.do_handshake()
+                    time.sleep(pause)
+
+    def store(host):
+        if host.disk.list():
+            time.sleep(10_000)
+        host.disk.write("lock", b"")
+        while True:
+            host.receive().reply(None)
+
+    class Stalled(Scenario):
+        hosts = {"api": serve, "shop": shop, "store": store}  # noqa: RUF012
+
+        @operation()
+        def ask(self, client):
+            client.request("store", "ping", timeout=5)
+
+    actions = Call(0.1, "c1", "ask", {}), Inject(1.0, faults.Kill(target="store", duration=0.1))
+    assert run(Schedule("tls", 0, actions=actions), Stalled, trace=True).failure.name == "NoHang"
 
 
 @pytest.mark.parametrize("by_name", [False, True])
