@@ -104,7 +104,7 @@ class Roster(Generic[_Machine]):
         elif returned:
             raise AuthorError(
                 f"version {version!r} replaces a program that has returned, on {', '.join(sorted(returned))}.  If that is a job, add "
-                f"`release_jobs = {sorted(returned)}` to the scenario.  If it is the placeholder of a new service, keep it running."
+                f"`release_jobs = {sorted(returned)}` to the scenario.  If it is the placeholder of a new service, keep it running"
             )
         return self.jobs & named
 

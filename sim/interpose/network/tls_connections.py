@@ -123,7 +123,10 @@ def _report_missed_load(machine: Machine, problem: str) -> None:
     """End the run with an error, unless the scenario has declared that loads are private."""
     world = machine.world
     if world.config.shared_tls_loads is None:
-        remedy = "If that load runs only once, add `shared_tls_loads = True` to the scenario.  If each host loads its own, set it to False."
+        remedy = (
+            "If that load runs only once, move it to import time, or add `shared_tls_loads = True` to the scenario.  "
+            "If each host loads its own, set it to False"
+        )
         world.event_log.fail(AuthorError(f"{problem}, into a TLS context that was created at import.  {remedy}"))
     else:
         text = f"{problem} (that load is not shared, because `shared_tls_loads` is False)"
