@@ -1,11 +1,11 @@
-"""Warn of a thread or asyncio task that a fault has ended for good.  In this module, "thread" means both.
+"""Find a thread, executor job or asyncio task that a fault has ended for good.  In this module, "thread" means all three.
 
 A tolerated exception ends only its thread, and the host may still answer every call.  Most such deaths are harmless, so two runs decide:
 
 1. The control run shows the **workers**: the threads that live to its end, and do not belong to a connection.
 2. A replay gets calls and time, because a supervisor may wait before a restart, or the next call may start the successor.
 
-Workers are counted over all hosts, because a leader's threads move with its role.  The result is only a warning, since no run shows that
+Workers are counted over all hosts, because a leader's threads move with its role.  The result is only a doubt, since no run shows that
 the system needs a thread.
 """
 
@@ -39,7 +39,7 @@ _GROWTH = 4
 def check_threads(
     caller: Caller, record: Record, state_terms: Callable[[], Terms], replay: Callable[[Schedule, bool], AbstractContextManager[Caller]]
 ) -> Doubt | None:
-    """Return a warning if a run with faults has lost a worker.  Cost: up to two runs, and only if a dead thread has no successor yet."""
+    """Return a doubt if a run with faults has lost a worker.  Cost: up to two runs, and only if a dead thread has no successor yet."""
     roles = {group.role for group in _list_depleted(caller.world)}
     if not roles:
         return None
@@ -98,7 +98,7 @@ def _may_be_handler(life: Life, machine: Machine, first_call: float) -> bool:
 
 
 def _await_successors(caller: Caller, probes: Probes, workers: Counter[Role], terms: Terms) -> Doubt | None:
-    """Return a warning unless the system regains its workers by the deadline."""
+    """Return a doubt unless the system regains its workers by the deadline."""
     world = caller.world
     lost: list[Group] = []
     for _ in _wait_in_steps(caller, terms.deadline):

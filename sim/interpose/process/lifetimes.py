@@ -1,4 +1,4 @@
-"""Count the starts and the deaths of threads and asyncio tasks.  In this module, "thread" means both.
+"""Count the starts and the deaths of threads, executor jobs and asyncio tasks.  In this module, "thread" means all three.
 
 `recovery/dead_threads.py` decides with further runs whether a death matters.  The counts select the few runs that need them.
 Counting changes neither the history nor the digest, and keeps none of the program's objects alive.
@@ -10,7 +10,7 @@ import threading
 import traceback
 import weakref
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from functools import partial
 from types import CodeType, FunctionType, MethodType
@@ -85,7 +85,7 @@ class Lifetimes:
     def __init__(self) -> None:
         self._groups: dict[tuple[str, int], dict[Role, Group]] = {}
         self._threads: dict[Life, int] = {}
-        """The incarnation of each `threading.Thread` that has not ended."""
+        """The incarnation of each `threading.Thread` or job that has not ended."""
         self._final: list[Group] | None = None
 
     def add_thread(self, machine: Machine, public: threading.Thread) -> Life | None:
@@ -99,6 +99,25 @@ class Lifetimes:
     def remove_thread(self, life: Life) -> None:
         """Record that a thread has ended."""
         del self._threads[life]
+
+    def watch_job(self, machine: Machine, function: Callable[..., Any]) -> Callable[..., Any]:
+        """Return `function` so that it is counted while an executor runs it, unless it is the handler of a connection."""
+        role = tuple(map(identify_code, _list_codes([function])))
+        if not role or _has_just_accepted(machine):
+            return function
+        return partial(self._run_job, weakref.ref(machine), self._find_group(machine, role, "job"), function)
+
+    def _run_job(self, host: Callable[[], Any], group: Group, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+        __tracebackhide__ = True
+        life = _begin_life(host(), group)
+        self._threads[life] = host().incarnation
+        try:
+            return function(*args, **kwargs)
+        except Exception as error:
+            life.record_death(error)
+            raise
+        finally:
+            self.remove_thread(life)
 
     def add_task(self, machine: Machine, task: object, coroutine: object) -> Life | None:
         """Count the start of a task.  Return None for the handler of a connection, and for a task without Python code."""

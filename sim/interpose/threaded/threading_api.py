@@ -157,7 +157,10 @@ def _submit(thread: SimThread, pool: Any, /, *args: Any, **kwargs: Any) -> Any:
         thread.engine.at_teardown.append(partial(_restore_pool, weakref.ref(pool)))
         pool._killpoint_engine = weakref.ref(thread.engine)
         pool._threads, pool._work_queue, pool._idle_semaphore = set(), SimpleQueue(), threading.Semaphore(0)
-    if thread.engine.machine.delays is not None and args:
+    machine = machine_of(thread.engine)
+    if args:
+        args = (machine.world.lifetimes.watch_job(machine, args[0]), *args[1:])
+    if machine.delays is not None and args:
         args = (slow_job(thread, args[0]), *args[1:])
     return _real_submit(pool, *args, **kwargs)
 

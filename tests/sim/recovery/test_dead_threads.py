@@ -6,6 +6,7 @@ import asyncio
 import socket
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
 
@@ -82,6 +83,22 @@ async def with_tasks(style, host):
             tasks[0] = asyncio.create_task(poll())
 
 
+def with_jobs(style, host):
+    def poll(times=10**6):
+        for _ in range(times):
+            time.sleep(1)
+            host.request("store", None, timeout=0.5)
+
+    pool = ThreadPoolExecutor(1)
+    job = pool.submit(poll, 12) if style == "job" else pool.submit(poll)
+    if style == "supervised":
+        job.add_done_callback(lambda _job: pool.submit(time.sleep, 5) and pool.submit(poll))
+    while True:
+        host.receive().reply(None)
+        if style == "on demand" and job.done():
+            job = pool.submit(poll)
+
+
 def kill_store(program, store=answer, *, owes_recovery=True):
     class Polling(Scenario):
         loop = "asyncio"
@@ -103,7 +120,8 @@ def kill_store(program, store=answer, *, owes_recovery=True):
 @pytest.mark.parametrize(
     ("program", "style"),
     [(with_threads, style) for style in ("plain", "one of two", "lazy")]
-    + [(with_tasks, style) for style in ("plain", "one of two", "logged", "dropped")],
+    + [(with_tasks, style) for style in ("plain", "one of two", "logged", "dropped")]
+    + [(with_jobs, "plain")],
 )
 def test_a_lost_worker_is_unknown_with_its_traceback(program, style):
     [doubt] = kill_store(partial(program, style)).doubts
@@ -113,7 +131,7 @@ def test_a_lost_worker_is_unknown_with_its_traceback(program, style):
 
 
 @pytest.mark.parametrize("style", ["supervised", "on demand", "job"])
-@pytest.mark.parametrize("program", [with_threads, with_tasks])
+@pytest.mark.parametrize("program", [with_threads, with_tasks, with_jobs])
 def test_a_job_or_a_replaced_worker_is_no_warning(program, style):
     assert not kill_store(partial(program, style)).doubts
 
