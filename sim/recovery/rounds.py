@@ -16,6 +16,7 @@ from random import Random
 from typing import NamedTuple
 
 from ...properties.history import OK, Operation
+from ..scenario.keys import is_read
 from .caller import Caller, Probe, Result
 from .probes import Probes
 
@@ -111,6 +112,9 @@ class Rounds:
         working = {name for name, call in probes.latest_ok.items() if call.invoked_at >= since}
         covered = working.union(name for name, _ in failed)
         self._short = [*failed.values(), *(probes.repeat(name, clients[0]) for name in probes.names if name not in covered)]
+        # The reads come first, or the probe of a write could end their stall before any probe has met it.
+        reads = {name for name in probes.names if is_read(probes.operations[name])}
+        self._short.sort(key=lambda probe: probe.operation not in reads)
         self._long: list[Probe] = []
         self._names = probes.names
         self.is_unrestricted = True

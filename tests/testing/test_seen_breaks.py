@@ -118,6 +118,17 @@ def test_a_stall_that_only_another_write_ends_is_a_violation():
     assert failure.reason.startswith("order(")
 
 
+def test_the_first_probe_of_a_write_does_not_hide_the_stall_of_a_read():
+    @operation()
+    async def get(self, client):
+        if (reply := await client.request("db", "tea", timeout=1.0)) != "ok":
+            raise Unknown(reply)
+
+    scenario = declare(needs_a_restock_after_a_restart, order=None, get=get)
+    story = Call(0.1, "c1", "get", {}), Inject(0.5, faults.Kill("db", duration=0.2))
+    assert run(Schedule("Shop", 1, story), scenario).failure.reason.startswith("get(")
+
+
 def test_a_call_that_waits_for_another_write_without_faults_too_is_no_violation():
     async def needs_a_restock(host, request):
         if request == "restock":
