@@ -8,9 +8,10 @@ from __future__ import annotations
 
 import ast
 import linecache
+import logging
 from collections.abc import Iterable, Iterator
 from functools import lru_cache
-from inspect import getframeinfo
+from inspect import getattr_static, getframeinfo
 from itertools import pairwise
 from types import TracebackType
 from typing import TypeGuard
@@ -24,6 +25,7 @@ _BRANCHES = (ast.If, ast.Match, ast.For, ast.AsyncFor, ast.While, ast.Try, ast.T
 _CATCHING = (ast.Try, ast.TryStar, ast.With, ast.AsyncWith)
 _EXITS = (ast.Return, ast.Continue, ast.Break, ast.Raise)
 _FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef)
+_STEPS = (ast.Call, ast.Await, ast.Assert)
 _SCOPE_FLAGS = ("cancelled_caught", "cancel_called")
 _WAITS = ("wait", "wait_for", "acquire")
 """The functions whose result shows only whether their timeout has expired."""
@@ -92,8 +94,23 @@ class RaiseSite:
 
     @property
     def follows_a_call(self) -> bool:
-        """Whether its block first runs other code, which may raise another error if the state is sound."""
-        return _contains(self._find_block()[1], (ast.Call, ast.Await, ast.Assert))
+        """Whether its block first runs other code, which may raise another error if the state is sound.  Logging raises none."""
+        steps = [node for statement in self._find_block()[1] for node in ast.walk(statement) if isinstance(node, _STEPS)]
+        return not all(isinstance(step, ast.Call) and self._only_logs(step.func) for step in steps)
+
+    def _only_logs(self, callee: ast.expr) -> bool:
+        if isinstance(callee, ast.Attribute):
+            owner = self._look_up(callee.value)
+            return owner is logging or issubclass(type(owner), logging.Logger | logging.LoggerAdapter)
+        return False
+
+    def _look_up(self, node: ast.expr) -> object:
+        """Return the value of a dotted name without running any of the program's code, or else None."""
+        if isinstance(node, ast.Attribute):
+            return getattr_static(self._look_up(node.value), node.attr, None)
+        if isinstance(node, ast.Name):
+            return self.frame.f_locals.get(node.id, self.frame.f_globals.get(node.id))
+        return None
 
     @property
     def can_catch(self) -> bool:

@@ -1,11 +1,13 @@
 """A check of the state that fails after a forced timeout is a finding, however much it looks like a report of that timeout."""
 
 import asyncio
+import logging
 import shlex
 import subprocess
 import sys
 from contextlib import contextmanager, nullcontext, suppress
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 import trio
@@ -371,6 +373,25 @@ def test_an_unclear_error_is_reported_as_not_judged(test):
     failed, gaps = search(mark_with_a_pool(test), 40)
     assert failed is None
     assert "not-judged" in [doubt.code for doubt in gaps.list_doubts()]
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize(("log", "is_unclear"), [(logging.getLogger("pool"), False), (logging, False), (Mock(), True)])
+def test_logging_before_the_translation_of_a_timeout_hides_no_check(log, is_unclear):
+    timeouts = []
+
+    async def translate(pool):
+        try:
+            await pool.use_briefly()
+        except TimeoutError as error:
+            timeouts[:] = [True]
+            log.warning("%s users are slow", pool.busy)
+            raise SlowError from error
+
+    failed, gaps = search(mark_with_a_pool(translate), 40)
+    assert timeouts
+    assert failed is None
+    assert bool(gaps.list_unjudged()) is is_unclear
 
 
 STRICT = """
