@@ -10,7 +10,7 @@ from threading import Event
 from typing import Any
 
 from ..sim.base.frames import part_of_importlib
-from ..sim.state import Change, StateWatch, is_lazy_import, is_library, is_standard_memo, is_user_module, list_standard_objects
+from ..sim.state import Change, StateWatch, is_lazy_import, is_library, is_standard_memo, is_state, is_user_module, list_standard_objects
 from .late_changes import LateChanges
 
 __all__ = ["finding_leaks"]
@@ -40,8 +40,10 @@ def _execute(load: Callable[[Any], Any], spec: Any) -> Any:
 
 
 @contextmanager
-def finding_leaks(shared: Mapping[str, object], on_return: list[Callable[[], None]], late: LateChanges) -> Iterator[list[str]]:
-    """Yield a list that receives the paths of the objects that a test in the block has changed until it returned.
+def finding_leaks(shared: Mapping[str, object], on_return: list[Callable[[], None]], late: LateChanges) -> Iterator[dict[str, bool]]:
+    """Yield a dict that receives the paths of the objects that a test in the block has changed until it returned.
+
+    Each value is True for state, and False for a cache, whose content every run would compute for itself.
 
     Args:
         shared: Further objects, by name.
@@ -58,7 +60,7 @@ def finding_leaks(shared: Mapping[str, object], on_return: list[Callable[[], Non
         changes = [*values.find_changes(), *modules.find_changes()]
         return [change for change in changes if not is_lazy_import(change, is_user_module) and not is_standard_memo(change)]
 
-    paths: list[str] = []
+    paths: dict[str, bool] = {}
     at_return: list[list[Change]] = []
     on_return.append(lambda: at_return.append(list_changes()))
     load = _BOOTSTRAP["_load_unlocked"]
@@ -72,6 +74,8 @@ def finding_leaks(shared: Mapping[str, object], on_return: list[Callable[[], Non
     early = at_return[0] if at_return else changes
     # A late change may never happen under plain pytest, so only the experiment of `LateChanges` judges it.
     lasting = {change.path for change in changes}
-    paths += dict.fromkeys(change.path for change in early if change.path in lasting and type(change.holder.owner) not in _FLAGS)
+    for change in early:
+        if change.path in lasting and type(change.holder.owner) not in _FLAGS:
+            paths[change.path] = paths.get(change.path) or is_state(change, is_user_module)
     known = {(change.path, id(change.new)) for change in early}
     late.add(change for change in changes if (change.path, id(change.new)) not in known)

@@ -145,7 +145,7 @@ class MarkedSearch:
         suspicions = open_suspicions(options, scenario, scenario.reference, owner, limit=self._time, needs_test=True)
         self._state = SearchState[None](scenario, self._tally, options.seed, suspicions)
         self._gaps = GapFinder(scenario, options.seed)
-        self._leaks: list[str] = []
+        self._leaks: dict[str, bool] = {}
         self._late = late or LateChanges()
         self._undone: list[str] = []
         self._warnings: list[HostWarning] = []
@@ -221,7 +221,7 @@ class MarkedSearch:
             return self._reporter.report_unshrunk(record, f"It {_classify(record)}", evidence=self.error is None)
         repeat_warnings(self._warnings)
         self._require_independent_runs()
-        self._leaks = [path for path in self._leaks if path not in self._undone]
+        self._leaks = {path: is_state for path, is_state in self._leaks.items() if path not in self._undone}
         self._concurrent = record.statistics.conditions.get(CONCURRENT, True)
         if self._leaks:
             self._reporter.notes.append(f"The test {self._describe_leaks()}")
@@ -285,7 +285,8 @@ class MarkedSearch:
         return f"{self._describe_changes()}  {_LEAK_REMEDY}"
 
     def _describe_changes(self) -> str:
-        return f"changes {_name_paths(self._leaks)}, so only its first run starts from the original state."
+        paths = sorted(self._leaks, key=lambda path: not self._leaks[path])  # the caches come last
+        return f"changes {_name_paths(paths)}, so only its first run starts from the original state."
 
     # -- saved schedules --------------------------------------------------------------------------
 
@@ -438,7 +439,8 @@ class MarkedSearch:
             message = f"A run failed only because threads that outlived earlier runs had changed {_name_paths(self._undone)}."
             tally.given_doubts.append(Doubt("shared-state", Severity.WARNING, f"{message}  Killpoint undid that.", _LATE_REMEDY))
         if self._leaks:
-            severity = Severity.UNKNOWN if self._explicit else Severity.WARNING  # a test without the marker has no `waive`
+            # A cache changes no result, and a test without the marker has no `waive`.
+            severity = Severity.UNKNOWN if self._explicit and any(self._leaks.values()) else Severity.WARNING
             tally.given_doubts.append(Doubt("shared-state", severity, f"It {self._describe_changes()}", _LEAK_REMEDY))
         save_doubts(options, tally, self._reporter.name, self._scenario.reference)
         note_doubts(options, tally.doubts)

@@ -6,11 +6,11 @@ run to client libraries, and `shared.py` follows the modules that the hosts of a
 function may use, and `reach.py` thereby distinguishes the hosts' state from the checks' state.
 """
 
-from .caches import is_lazy_import
+from .caches import is_lazy_import, is_state
 from .holders import FROZEN_DICTS, MISSING, SCALARS, Attributes, FunctionCache, Holder, Items, Value
 from .memos import is_standard_memo
 from .packages import is_library, is_user_module
 from .watch import Change, StateWatch, list_standard_objects
 
 __all__ = ["MISSING", "SCALARS", "Attributes", "Change", "FunctionCache", "Holder", "Items", "StateWatch", "Value", "is_lazy_import"]
-__all__ += ["FROZEN_DICTS", "is_library", "is_standard_memo", "is_user_module", "list_standard_objects"]
+__all__ += ["FROZEN_DICTS", "is_library", "is_standard_memo", "is_state", "is_user_module", "list_standard_objects"]

@@ -34,6 +34,25 @@ async def test_it():
         {handler}
 """
 
+CHANGING = """
+import functools
+import pytest
+
+SEEN = []
+
+@functools.lru_cache
+def double(number):
+    return 2 * number
+
+@pytest.mark.killpoint(examples=3)
+def test_cache():
+    assert double(2) == 4
+
+@pytest.mark.killpoint(examples=3)
+def test_state():
+    SEEN.append(double(3))
+"""
+
 
 @pytest.mark.parametrize(
     ("error", "daemon", "fails"),
@@ -52,3 +71,11 @@ def test_a_translated_timeout_is_unknown(pytester, handler):
     result = pytester.runpytest_subprocess("--killpoint-seed=1")
     result.assert_outcomes(failed=1)
     assert "unknown [not-judged]" in result.stdout.str()
+
+
+def test_a_filled_cache_only_warns_and_changed_state_fails(pytester):
+    pytester.makepyfile(test_shop=CHANGING)
+    result = pytester.runpytest_subprocess()
+    result.assert_outcomes(passed=1, failed=1)
+    assert "unknown [shared-state]: It changes `test_shop.SEEN`" in result.stdout.str()
+    assert "warning [shared-state]: test_shop.py::test_cache" in result.stdout.str()
