@@ -69,7 +69,7 @@ def test_the_advice_fits_the_answer_to_the_first_failing_call(errors):
     failure = run_broken_by_restart(errors)[0].failure
     assert failure.signature == ("NoHang", "no-recovery")
     assert failure.evidence.lines[0].startswith("ask_0")
-    advice = "add an operation that still succeeds" if errors[0] is Failed else "let the operation return"
+    advice = "add an operation that still succeeds" if errors[0] is Failed else "return or raise `Failed`"
     assert any(advice in line for line in failure.evidence.lines)
 
 
