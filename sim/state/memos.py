@@ -31,7 +31,7 @@ from .memo_tables import is_memo_table
 from .packages import is_user_path
 from .watch import Change, find_module
 
-__all__ = ["is_memo", "is_standard_memo"]
+__all__ = ["is_lazy_compilation", "is_memo", "is_standard_memo"]
 
 
 _STANDARD_VALUES = (logging.Logger, timezone)
@@ -58,12 +58,15 @@ def is_standard_memo(change: Change) -> bool:
     return any(holder.owner is globals_of(sys.modules.get(module)).get(table) for module, table in _STANDARD_TABLES)
 
 
+def is_lazy_compilation(change: Change) -> bool:
+    """Return True for a global that networkx adds when it compiles a function on first use.  Undoing it would break the function."""
+    return change.path.startswith("networkx.utils.decorators.argmap")
+
+
 def is_memo(change: Change) -> bool:
     """Return True if a change in a library only remembers a result that any host would compute for itself."""
     if is_standard_memo(change):
         return True
-    if change.path.startswith("networkx.utils.decorators.argmap"):
-        return True  # networkx compiles its functions on first use, also when Killpoint builds a history graph
     holder, key, old, new = change
     module = path = _locate(holder)
     while module and module not in sys.modules:

@@ -20,7 +20,7 @@ from ..base.frames import is_installed, part_of_importlib
 from ..cpython.lazy_imports import find_lazy_target
 from .caches import is_state
 from .holders import SCALARS, Value, globals_of
-from .memos import is_memo
+from .memos import is_lazy_compilation, is_memo
 from .packages import can_reload, is_library, is_user_module
 from .reach import Reach
 from .resets import DRIVERS
@@ -243,7 +243,7 @@ class SharedState:
 
     @staticmethod
     def _find_changes(watch: StateWatch) -> Iterator[Change]:
-        return (change for change in watch.find_changes() if is_state(change, is_user_module))
+        return (change for change in watch.find_changes() if is_state(change, is_user_module) and not is_lazy_compilation(change))
 
     @part_of_importlib
     def execute(self, load: Callable[[Any], Any], spec: Any) -> Any:

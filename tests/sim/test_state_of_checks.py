@@ -5,6 +5,7 @@ import importlib
 import pytest
 
 from killpoint import Session
+from killpoint.explore.explain.shared_state import explain_shared_state
 
 pytestmark = pytest.mark.medium
 
@@ -94,6 +95,12 @@ def test_a_package_that_an_app_shares_with_a_check_is_named(find_names, write):
 
 def test_the_functions_that_networkx_compiles_are_left_out(find_names):
     assert find_names(header="import networkx as nx", host="nx.wheel_graph(4)", check="nx.dag_longest_path(graph)") == ()
+
+
+def test_the_check_for_shared_state_keeps_the_functions_that_networkx_has_compiled(find_names):
+    find_names(header="import networkx as nx", host="count(); assert COUNT < 3", check="nx.is_aperiodic(nx.cycle_graph(3, nx.DiGraph))")
+    system = importlib.import_module("system").System
+    assert explain_shared_state(Session(system, reload=()).finish(), system).names == ("system.COUNT",)
 
 
 def test_a_signature_that_a_package_computes_on_first_use_is_left_out(find_names, write):
