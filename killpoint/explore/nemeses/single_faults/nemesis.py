@@ -249,6 +249,7 @@ def _run_case(ctx: Context, case: Case) -> tuple[Record, str]:
                 player.play_hold(case.fault, case.operation)
             elif case.fault is None:
                 player.play_surveyed(bool)
+                player.play_after_point(is_outage=False)
             elif case.handshake is not None:
                 player.play_handshake(case.fault, case.handshake)
             elif case.deployment is not None:
@@ -260,10 +261,7 @@ def _run_case(ctx: Context, case: Case) -> tuple[Record, str]:
             elif case.hit is None:
                 player.play_timed(case.fault, is_long=case.is_long, is_early=case.is_early)
             else:
-                player.rehearsal.arm(case.fault, case.hit + 1, lambda _site: True)
-                player.play_surveyed(player.rehearsal.has_hit)
-            if case.hit is not None:
-                player.play_after_point(is_outage=case.is_long and not player.is_loading)
+                player.play_point(case.fault, case.hit, is_outage=case.is_long)
         session.end_faults_at(max(ctx.header.calm_at, round(session.now + LATENCY, 4)))
         shortfall = "the time limit ended it" if player.run.is_shortened else player.shortfall
 

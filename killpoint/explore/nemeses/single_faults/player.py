@@ -3,19 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from itertools import cycle
 from math import inf
 
 from ....sim.budget import impaired
 from ....sim.fault import AT_ONCE, Fault, vary_fault
 from ....sim.faults import Cancellation, Preemption
+from ....sim.machine import Machine
 from ....sim.noise import LATENCY
 from ....sim.processes import find_process_hosts
 from ....sim.scenario import OperationSpec
 from ....sim.schedule import Boundary, Inject, Load
 from ....sim.session import Session
 from ....sim.threaded import ThreadEngine
-from ...inspection.cost import is_replicated
+from ...inspection.cost import is_expensive, is_replicated
 from ...support.shortening import Cutoff
 from ..context import MAX_ACTIONS, Context
 from ..director.calls import Attempt, divide_operations
@@ -36,6 +38,8 @@ _MOST_SENDS, _SEND_UNITS = 4, 0.25
 """The sends of its target among which a fault chooses, and the units for which it waits."""
 _FAULT_UNITS = 3
 """The units for which a host is down, paused or cut off.  That is long enough for a failover, and for a call to time out."""
+_ELECTIONS_PER_HOST = 2
+"""The most elections that may return a crashed leader to its role.  If they are fair, one of three hosts then wins in 98 % of the runs."""
 _LOAD_WRITES = 260
 """The most writes of a load.  They fill several sectors with small records, and reach a compaction at 100 entries twice."""
 _WORK, _PROCESS_WORK = 60_000, 15_000
@@ -87,6 +91,8 @@ class Player:
         """The work of a virtual second without calls."""
         self._repeats_load = not is_replicated(ctx.scenario)
         """An interrupted compaction may break only the next one.  For replicas, a second load would cost too much."""
+        self._reelects = is_replicated(ctx.scenario) and is_expensive(ctx.scenario) and bool(ctx.cast.roles) and ctx.has_calls
+        """A host may read its damaged state only as the leader.  The director reaches that by chance, but apps get too few runs."""
 
     @property
     def is_loading(self) -> bool:
@@ -241,13 +247,53 @@ class Player:
                 self.run.inject(deployment)
                 self._wait_within_limit(OUTAGE_SECONDS, lambda: is_done() or not roster.deploying)
 
+    def play_point(self, fault: Fault, hit: int, *, is_outage: bool) -> None:
+        """Inject a fault at the hit with this position in the survey, and make the calls that follow."""
+        leader: Machine | None = None
+        incarnation = 0
+
+        def note_leader(_site: Site) -> bool:
+            nonlocal leader, incarnation
+            leader = self._find_leader() if self._reelects else None
+            incarnation = 0 if leader is None else leader.incarnation
+            return True
+
+        self.rehearsal.arm(fault, hit + 1, note_leader)
+        self.play_surveyed(self.rehearsal.has_hit)
+        self.play_after_point(is_outage=is_outage)
+        if leader is not None and leader.incarnation != incarnation:
+            self._reelect(leader)
+            # A write could repair the host before its recovery is checked.
+            self.rehearsal.finish(self.rehearsal.read(self._latest))
+
     def play_after_point(self, *, is_outage: bool) -> None:
         """Make the calls that follow a fault at an injection point."""
-        if is_outage and self.run.session.strikes:
+        if is_outage and not self.is_loading and self.run.session.strikes:
             self._call_through_outage(self.run.session.strikes[-1].time)
         self._call_afterwards()
         if self._load is not None and self._repeats_load:
             self._apply_load(self._load, bool)
+
+    def _find_leader(self) -> Machine | None:
+        return self.run.world.targeting.resolve(self._ctx.cast.roles[0])
+
+    def _has_successor(self, deposed: Machine) -> bool:
+        return self._find_leader() not in (None, deposed)
+
+    def _reelect(self, former: Machine) -> None:
+        """Crash one successor after another until a former leader leads again, or has lost too many elections."""
+        run = self.run
+        for _ in range(_ELECTIONS_PER_HOST * len(self._ctx.hosts)):
+            leader = self._find_leader()
+            if leader is None or leader is former:
+                return
+            crash = self.rehearsal.choose_crash(leader.name, "all")
+            if crash is None:
+                return
+            number = run.begin(crash)
+            run.wait(self.fault_seconds, partial(self._has_successor, leader))
+            run.end([number])
+            run.wait(self._unit)  # the next election needs this host's vote
 
     def measure_stall(self, spec: OperationSpec) -> float:
         """Return the seconds of a stall, which leave time for other calls after the operation's timeout."""
