@@ -12,7 +12,6 @@ from threading import get_ident, main_thread
 from types import FrameType
 from typing import TYPE_CHECKING
 
-from ...properties._support.interruption import check_watcher
 from ..cpython.tracing import Probe
 
 if TYPE_CHECKING:
@@ -151,6 +150,3 @@ class _Outside:
 def outside() -> AbstractContextManager[None]:
     """Treat the code inside the block as outside every host, so that it gets the real standard library."""
     return _Outside()
-
-
-check_watcher.outside_hosts = outside  # the checkers cannot import the simulator

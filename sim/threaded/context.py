@@ -8,7 +8,8 @@ from contextlib import contextmanager
 from functools import wraps
 from typing import TYPE_CHECKING, Any
 
-from ..engines.driving import in_debugger
+from ...properties._support.interruption import check_watcher
+from ..engines.driving import in_debugger, outside
 
 if TYPE_CHECKING:
     from .thread import SimThread
@@ -45,6 +46,15 @@ def as_real_thread() -> Iterator[None]:
         yield
     finally:
         here.thread = thread
+
+
+@contextmanager
+def _leave_host() -> Iterator[None]:
+    with outside(), as_real_thread():  # a blocking program feeds the monitors from its own thread
+        yield
+
+
+check_watcher.outside_hosts = _leave_host  # the checkers cannot import the simulator
 
 
 def stop_if_halted(*, pausable: bool = True) -> None:

@@ -239,3 +239,17 @@ def test_an_inherited_operation_cannot_have_the_name_of_a_method_of_the_thief():
 
     with pytest.raises(ScenarioError, match="an operation cannot be called `revoke`"):
         type("Stolen", (Keys, Calls), {})
+
+
+def test_a_model_rejects_the_result_of_a_blocking_revocation():
+    class Blocking(Keys):
+        def steal(self, host, name):
+            return "k1", None
+
+        def present(self, host, verifier, key, secret, claim):
+            return False
+
+        def revoke(self, host, revoker, key):
+            return "unknown key"
+
+    assert steal(Blocking).failure.name == "Linearizable(Exact)"
