@@ -42,8 +42,8 @@ def make_scenario(folder, written):
     (folder / "node.py").write_text(NODE)
 
     class Counters(Scenario):
-        hosts = {name: app(str(folder / "node.py"), args=[written], roles={"leader": "leading"}) for name in "abc"}
-        outsiders = {"lock": app(str(folder / "lock.py"))}
+        hosts = {name: app(str(folder / "node.py"), args=[written], roles={"leader": "leading"}) for name in "abc"}  # noqa: RUF012
+        outsiders = {"lock": app(str(folder / "lock.py"))}  # noqa: RUF012
         faults = faults.kills()
 
         @operation()
