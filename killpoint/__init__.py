@@ -3,7 +3,7 @@
 The public interface is what the manual documents: the names in `__all__`, and modules such as `killpoint.properties`.  See
 `docs/reference/compatibility.md`.
 
-Names are imported on first use, because importing trio, Hypothesis and networkx takes long.
+Names are imported on first use, because importing trio, Hypothesis and networkx takes long.  PYTEST_DONT_REWRITE
 """
 
 import gc

@@ -16,7 +16,7 @@ from types import FunctionType, MethodType
 from typing import Any
 from weakref import ref
 
-from ..base.frames import is_installed, part_of_importlib
+from ..base.frames import is_installed, is_program, part_of_importlib, walk_frames
 from ..cpython.lazy_imports import find_lazy_target
 from .caches import is_state
 from .holders import SCALARS, Value, globals_of
@@ -97,6 +97,19 @@ def _is_own_path(path: str) -> bool:
     """Return True if the module that a dotted path begins with is the user's, and not installed."""
     modules = [name for name in accumulate(path.split("."), "{}.{}".format) if name in sys.modules]
     return bool(modules) and is_user_module(modules[-1]) and not _is_installed(modules[-1], sys.modules[modules[-1]])
+
+
+def _is_running_tests(change: Change) -> bool:
+    """Return True if a closure has changed a variable of a function that is still running.  That belongs to the test, and to no module."""
+    for frame in walk_frames(sys._getframe()):
+        code = frame.f_code
+        if not is_program(code.co_filename) or is_installed(code.co_filename):
+            continue
+        if any(f".<{name}>" in change.path for name in code.co_cellvars):
+            return True
+        if ".<" in change.path and any(value is change.holder.owner for value in frame.f_locals.values()):  # a factory was given it
+            return True
+    return False
 
 
 def _identify(change: Change) -> tuple[int, ...]:
@@ -229,7 +242,7 @@ class SharedState:
         if hosts.is_complete:
             changes = [change for change in changes if hosts.includes(change) or not (checks.includes(change) or _is_scripts(change))]
         self.names = tuple(dict.fromkeys([*self.names, *(change.path for change in changes)]))
-        own = [change.path for change in changes if hosts.includes(change) and _is_own_path(change.path)]
+        own = [change.path for change in filter(hosts.includes, changes) if _is_own_path(change.path) and not _is_running_tests(change)]
         self.own_names = tuple(dict.fromkeys([*self.own_names, *own]))
 
     def find_changes(self) -> list[Change]:

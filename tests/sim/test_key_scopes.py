@@ -60,4 +60,4 @@ def test_only_a_wholly_untested_key_or_verifier_is_unknown(at_a, at_b, doubts):
 
 
 def test_a_thief_that_is_neither_started_nor_judged_is_a_doubt():
-    assert ("theft-not-judged", "warning") in list_doubts(1, faults=faults.partitions(), properties=())
+    assert ("theft-not-judged", "unknown") in list_doubts(1, faults=faults.partitions(), properties=())

@@ -20,7 +20,7 @@ def run(*steps):
 
 
 def test_a_shorter_write_gets_a_warning_and_keeps_the_verdict():
-    record, tally = run(LONG, SHORT), Tally()
+    record, tally = run(LONG, SHORT), Tally(needs_calls=False)
     tally.add(record)
     (note,) = note_lines(record)
     assert 'left the old tail of "state"' in note

@@ -319,3 +319,26 @@ def test_a_machine_inherits_settings_as_those_of_hypothesis_do():
         return type("Child", (parent,), {}).TestCase.settings is FEW
 
     assert inherits(ClusterMachine, scenario=declare(works)) == inherits(RuleBasedStateMachine)
+
+
+def test_a_store_in_a_finished_factory_fails_and_the_notes_of_the_running_test_do_not():
+    def keep_in_closure():
+        stored = []
+
+        async def answer(_host, request):
+            stored.append(request)
+            return "ok"
+
+        return answer
+
+    noted = []
+
+    async def note(_host, request):
+        noted.append(request)
+        return "ok"
+
+    with pytest.raises(AssertionError, match=r"shared-state.*<stored>"), Cluster(declare(keep_in_closure())) as cluster:
+        cluster.call("restock")
+    with Cluster(declare(note)) as cluster:
+        cluster.call("restock")
+    assert noted

@@ -14,7 +14,7 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from ...report.formatting import clean
-from ...report.handled import label_call_error
+from ...report.handled import label_call_error, rejection_lines
 from ...sim.record import Record
 from ...sim.recording import list_last_output
 from ...sim.scenario import Scenario, ScenarioError
@@ -111,6 +111,7 @@ def _describe_errors(scenario: type[Scenario], record: Record) -> str:
     lines = [f"{scenario.label()} served no client in {_LATE_SPAN:g} virtual seconds without faults, so the search did not begin."]
     last_calls = {operation.function: operation for operation in record.history.operations}
     lines += [f"{clean(name, 40)} ended with {label_call_error(operation)}" for name, operation in last_calls.items()]
+    lines += rejection_lines(record)
     for host in _list_hosts_with_errors(record):
         lines.append(f"The last output of {clean(host, 40)}:")
         # The output of every start counts, because the latest one may not have reached its error yet.

@@ -31,7 +31,8 @@ def find_wrong_answer(record: Record) -> TraceEvent | None:
     for other in reversed(since.values()):
         # By the time that a server closes a connection, its handler has returned.
         if other.kind == "deliver" and other.host == event.host and carries_data(other):
-            return since.get(other.cause or 0)
+            sent = since.get(other.cause or 0)
+            return sent if sent is not None and sent.kind == "send" else None
     return None
 
 

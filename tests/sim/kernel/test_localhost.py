@@ -92,7 +92,7 @@ def run(*actions, **members):
 
 
 def count(record):
-    part, tally = Tally(), Tally()
+    part, tally = Tally(needs_calls=False), Tally(needs_calls=False)
     part.add(record)
     tally.merge(part)
     return tally

@@ -125,7 +125,7 @@ def test_waiting_for_a_slow_server_is_not_a_loop(play):
         ("try:\n  assert False\nfinally:\n  1 / 0", "ZeroDivisionError"),
         ("try:\n  assert False\nfinally:\n  raise KeyError from OSError()", "KeyError"),
         ("raise ExceptionGroup('both', [KeyError(), AssertionError()])", "ExceptionGroup"),
-        ("threading.Thread(target=lambda: 1 / 0).start(); time.sleep(9)", "ZeroDivisionError"),
+        ("threading.Thread(target=lambda: {}[0]).start(); time.sleep(9)", "KeyError"),
     ],
 )
 def test_a_restart_hides_no_assertion_and_no_dead_thread(play, source, error):

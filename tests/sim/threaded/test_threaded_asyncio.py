@@ -73,7 +73,7 @@ def test_both_carriers_give_the_same_passing_runs(monkeypatch):
 
 
 def test_a_plain_operation_that_times_out_is_unknown_and_its_client_goes_on(carrier):
-    with Cluster(Cell) as cluster:
+    with Cluster(type("Late", (Cell,), {"waive": ["excused-stall"]})) as cluster:
         cluster.advance(0.1)
         with pytest.raises(Unknown, match="timed out"):
             cluster.call("oversleep", client="c1")
