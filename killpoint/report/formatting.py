@@ -38,6 +38,7 @@ __all__ = [
     "link_pairs",
     "loss_text",
     "message_name",
+    "name_caller",
     "process_name",
     "result_text",
     "reword_loss",
@@ -239,6 +240,12 @@ def process_name(number: int) -> str:
 def describe_process_call(call: str, path: str) -> str:
     """Describe the call at a scheduling point: `writes /srv/host/count`."""
     return f"{_CALL_VERBS.get(call, f'{call}s')} {path}".rstrip()
+
+
+def name_caller(event: TraceEvent) -> str:
+    """Return the name of the process that has reached a scheduling point, or "" for any other event."""
+    point = cast("tuple[int, int, int] | None", event.detail.get("step"))
+    return "" if point is None else process_name(point[1])
 
 
 def _scheduling_point(detail: Mapping[str, Value]) -> str:

@@ -81,7 +81,7 @@ def test_a_race_is_found_and_shrinks_to_one_named_delay(script):
     assert len(record.schedule.overrides) == 1
     report = "\n".join(explain_failure(record, scenario).lines("Schedule"))
     assert "delay child 1 of a by 0.05 s before it creates /srv/host/claim" in report
-    assert re.search(r"child 2 \(pid \d+\) looks up and creates /srv/host/claim", report)
+    assert re.search(r"child 2 looks up /srv/host/claim\n.*create .*/srv/host/claim.* by child 2", report)
 
 
 def test_the_corrected_race_passes(script):

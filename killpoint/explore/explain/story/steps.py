@@ -17,7 +17,7 @@ from ....properties._support.phrases import join_first, join_with_and
 from ....report.diagrams.spacetime_data import evidence_items
 from ....report.failures.story import StoryRow
 from ....report.failures.tracebacks import fold_tracebacks
-from ....report.formatting import event_text, seconds, short, value_text
+from ....report.formatting import event_text, name_caller, seconds, short, value_text
 from ....report.wire import Entry, read_http_requests
 from ....sim.base.frames import is_installed
 from ....sim.fault import AT_ONCE
@@ -291,7 +291,7 @@ class StepFinder:
         def identify(event: TraceEvent) -> Hashable:
             span = self._outputs.get(event.index)
             origin = (span.cause, self._chooser.choose(span.stack)[-1:], span.stack[:1] if _is_own(span) else ()) if span else event.time
-            return event.host, origin, event.detail.get("process"), "failed" in event.detail
+            return event.host, origin, event.detail.get("process"), name_caller(event), "failed" in event.detail
 
         for _, group in groupby(sorted(events, key=lambda event: str(event.host)), identify):
             series = list(group)
@@ -307,7 +307,8 @@ class StepFinder:
             reason = min(filter(None, reasons), default=None)
             if len(series) > 1:
                 calls = list(dict.fromkeys(str(event.detail["operation"]) for event in series))
-                text = f"{join_with_and(calls)} {join_first(paths, _FILES, ', ')}"
+                caller = f" by {name}" if (name := name_caller(first)) else ""
+                text = f"{join_with_and(calls)} {join_first(paths, _FILES, ', ')}{caller}"
             else:
                 text = describe_effect(recorded[first.index][0]) if first.index in recorded else event_text(first)
             stacks = [self._outputs[each.index].stack for each in series if each.index in self._outputs]
