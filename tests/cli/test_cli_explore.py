@@ -148,7 +148,7 @@ def test_by_default_a_failure_follows_a_three_line_summary(killpoint: Killpoint)
     summary = killpoint(*arguments, "--out", "brief").out.partition(" fails: ")[0]
     size, activity, verdict = [line for line in summary.splitlines()[:-1] if line and not line.startswith(("warning [", "note ["))][-3:]
     assert re.search(r"OneServer  \d+ schedules?, ", size)
-    assert re.fullmatch(r"\d+ faults? injected( \(\d+ effective\))?, \d+ of \d+ operations? ok", activity)
+    assert re.fullmatch(r"\d+ faults? injected( \(\d+ changed nothing\))?, \d+ of \d+ operations? ok", activity)
     assert verdict.startswith("verdict invalid")
     assert re.search(r"valid +invalid +unknown", killpoint(*arguments, "--out", "full", "--verbose").out)
 

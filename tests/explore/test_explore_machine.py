@@ -76,7 +76,7 @@ def test_a_correct_system_passes_with_as_many_schedules_as_asked_for() -> None:
     result = outcome(machine(OneServer), options)
     assert result.wasSuccessful()
     assert result.testsRun == 1
-    pattern = r"12 schedules, [\d,]+ virtual seconds, [\d,]+ faults injected( \([\d,]+ effective\))?(, extra faults: [a-z -]+)?"
+    pattern = r"12 schedules, [\d,]+ virtual seconds, [\d,]+ faults injected( \([\d,]+ changed nothing\))?(, extra faults: [a-z -]+)?"
     assert re.fullmatch(pattern, options.notes["summary"])
     assert "doubts" not in options.notes
 

@@ -202,7 +202,7 @@ ROWS = {
     "stuck-job": Row(
         mix="faults.rolling_restarts()",
         fault="faults.RollingRestart(version='v2')",
-        members="hosts = dict(hosts, job=do_nothing); versions = dict(v2=dict(job=migrate))",
+        members="hosts = dict(hosts, job=do_nothing); versions = dict(v2=dict(job=migrate)); release_jobs = ['job']",
     ),
     # A script and the user's rules make their own checks, and a script its own faults.
     "no-properties": Row(("explore", "sample", "machine", "standard-rules", "own-scenario")),
