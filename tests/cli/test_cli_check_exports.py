@@ -1,6 +1,7 @@
 """`killpoint check` accepts exported histories with enums, structs and a class's own equality."""
 # ruff: noqa: RUF012
 
+import time
 from dataclasses import dataclass
 from enum import Enum
 
@@ -33,7 +34,7 @@ class Entry(msgspec.Struct, frozen=True):
 
 
 class Switch(Scenario):
-    hosts = {"wall": lambda _host: None}
+    hosts = {"wall": lambda _host: time.sleep(1000)}
     state = Light.OFF
 
     @operation(value=[0])

@@ -122,7 +122,7 @@ def test_an_unwritable_folder_keeps_the_verdict(killpoint):
     Path(".killpoint").mkdir()
     Path(".killpoint/doubts").write_text("mine")
     ended = explore(killpoint)
-    assert ended.code == 0
+    assert ended.code == 2
     assert "The run is not saved: .killpoint/doubts cannot be written" in ended.out
 
 

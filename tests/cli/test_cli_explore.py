@@ -154,12 +154,12 @@ def test_by_default_a_failure_follows_a_three_line_summary(killpoint: Killpoint)
 
 
 @pytest.mark.medium
-def test_a_host_that_exited_gets_a_warning(killpoint: Killpoint) -> None:
+def test_a_host_that_exited_makes_the_search_unknown(killpoint: Killpoint) -> None:
     Path("half_gone.py").write_text(HALF_GONE)
     ended = killpoint("explore", "half_gone.py:HalfGone", "--examples", 3)
-    assert ended.code == 0
-    assert "warning [host-exited]: n2 was not running at the end of 3 of 3 runs: its program had returned." in ended.out
-    assert "verdict valid  1 of 1 property held, but not everything was tested (see above)" in ended.out
+    assert ended.code == 2
+    assert "unknown [host-exited]: n2 was not running at the end of 3 of 3 runs: its program had returned." in ended.out
+    assert "verdict unknown" in ended.out
 
 
 @pytest.mark.slow

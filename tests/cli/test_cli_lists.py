@@ -140,8 +140,9 @@ class Blind(Specification):
 
 
 def test_an_undecided_history_is_drawn_as_far_as_the_search_came(killpoint: Killpoint, monkeypatch: pytest.MonkeyPatch) -> None:
-    clock = SimpleNamespace(now=0.0, monotonic=lambda: clock.now)  # only the steps of the model advance it
+    clock = SimpleNamespace(now=0.0, monotonic=lambda: clock.now, process_time=lambda: 0.0)  # only the steps of the model advance it
     monkeypatch.setattr("killpoint.checking.limits.time", clock)
+    monkeypatch.setattr("killpoint.explore.support.time_limits.time", clock)
     monkeypatch.setattr("killpoint.visualize.time", clock)
     Path("blind.py").write_text(BLIND)
     lines = [f"{{:process {p}, :type :{kind}, :f :add, :value {p}}}" for kind in ("invoke", "ok") for p in range(12)]
