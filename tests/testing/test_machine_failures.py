@@ -286,7 +286,7 @@ def test_a_property_that_fails_through_the_side_effect_of_a_rule_keeps_that_rule
 
     report, path = fail(Breaking)
     assert "Shrunk from" in report
-    assert report.partition("Program:")[0].count("state.damage()") == 1
+    assert report.partition("Timeline")[0].count("state.damage()") == 1
     assert "NoCrash fails" in fail(Breaking, replay=path)[0]
 
 

@@ -173,7 +173,7 @@ def test_single_faults_have_long_outages_only_with_the_standard_run_long(body):
         faults = faults.kills() | faults.pauses()
 
     drawn = type("Steps", (ClusterMachine,), {"scenario": Lonely, **body})._kp_find_drawn_scenario()
-    names = survey_single_faults(drawn, 1, float("inf"))[0]
+    names = survey_single_faults(drawn, 1, float("inf"), mutant=None, budget=ClusterMachine.budget)[0]
     assert "kill n1" in names
     assert any("120 s" in name for name in names) == (not body)
 

@@ -213,7 +213,7 @@ def test_steps_that_cannot_be_repeated_do_not_pass():
     assert "Replayed" in text_of(failure(Fails, KeyError, replay=path))
     assert killpoint.load(path).comparison == "unknown"
     path.write_text(re.sub(r'("hypothesis steps": ")\S+', r"\g<1>1.0", path.read_text()))
-    assert "saved with Hypothesis 1.0" in str(failure(Fails, AssertionError, replay=path))
+    assert "saved with Hypothesis 1.0" in str(failure(Fails, unittest.SkipTest, replay=path))
 
 
 @pytest.mark.medium

@@ -273,4 +273,4 @@ def test_an_interrupted_search_prints_its_summary(pytester):
         """
     )
     result = pytester.runpytest_inprocess("--killpoint-seed=5", no_reraise_ctrlc=True)
-    result.stdout.fnmatch_lines(["interrupted: *TestIdle: 3 schedules, *", "*Checked: NoCrash*", "to repeat: --killpoint-seed=5"])
+    result.stdout.fnmatch_lines(["interrupted: *TestIdle: 3 schedules, *", "*Checked: *NoCrash*", "to repeat: --killpoint-seed=5"])

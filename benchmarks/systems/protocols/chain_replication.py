@@ -366,7 +366,9 @@ def _kill(at, node, seconds):
 def _trigger(*actions):
     """Return a schedule of the actions and a last read."""
     get = Call(3.5, "c2", "get", {"key": "x"})
-    return Schedule("benchmarks/systems/protocols/chain_replication.py:ChainReplication", seed=0, actions=(*actions, get), budget="unlimited")
+    return Schedule(
+        "benchmarks/systems/protocols/chain_replication.py:ChainReplication", seed=0, actions=(*actions, get), budget="unlimited"
+    )
 
 
 TRIGGERS: dict[str, Schedule] = {

@@ -23,6 +23,7 @@ from ....explore.support.options import current
 from ....explore.support.throttle import Throttle
 from ....report.campaigns.stats import Tally
 from ....report.formatting import format_count
+from ....sim.base.doubts import list_waived
 from ....sim.base.user_errors import AuthorError
 from ....sim.record import Record
 from ...doubts import list_failing, list_undecided, make_doubt_error, note_doubts
@@ -47,6 +48,11 @@ from .regressions import Regressions
 __all__ = ["MachineTestCase", "run_machine"]
 
 __tracebackhide__ = True  # pytest shows the user's frames only
+
+_NOT_REPEATED = (
+    "The same steps had passed in an earlier run, so the failure depends on state outside the machine.  "
+    'If that is intended, add `waive = ["rule-not-repeated"]` to the scenario.'
+)
 
 
 class MachineTestCase(unittest.TestCase):
@@ -146,6 +152,8 @@ def _explore(kind: type[MachineCore], config: Config, regressions: Regressions) 
     progress.write_notes(failed=found is not None)
     kind.tally, kind.failing = tally, found if isinstance(found, Record) else None
     reporter = Reporter(kind.scenario, config.options, config.name, tried=format_count(tally.schedules, "schedule"), again=progress.again)
+    if config.source.has_unrepeatable_steps and "rule-not-repeated" not in list_waived(kind.scenario.waive):
+        reporter.notes.append(_NOT_REPEATED)
     if isinstance(found, FailedRun):
         return _report_unrepeated(reporter, found, config)
     if found is not None:

@@ -40,6 +40,8 @@ class MachineSource:
     """The failing run as Hypothesis has played it."""
     blob: str = ""
     """The choices of `first_failure`, for `@reproduce_failure`."""
+    has_unrepeatable_steps: bool = False
+    """Whether a check has failed in steps that had passed before."""
     spare: MachineCore | None = None
     """The machine from which the test has learnt its class.  It serves the first run."""
     _next_run: tuple[ManualEngine, Program | None] | None = None

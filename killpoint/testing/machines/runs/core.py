@@ -46,11 +46,6 @@ exclude_own_constants()
 
 __tracebackhide__ = True  # pytest shows the user's frames only
 
-_NOT_REPEATED = (
-    "The same steps had passed in an earlier run, so the failure depends on state outside the machine.  "
-    'If that is intended, add `waive = ["rule-not-repeated"]` to the scenario.'
-)
-
 
 class MachineCore(RuleBasedStateMachine):
     """A state machine in which each example is one run of a `Cluster`.
@@ -340,11 +335,10 @@ class MachineCore(RuleBasedStateMachine):
         else:
             check = self._kp_log.name_check(error) or WHOLE_MACHINE
             if self._kp_guide is not None and self._kp_guide.has_only_repeated(self._kp_log):
+                state.stop_repeating(check)
                 if "rule-not-repeated" in list_waived(self.scenario.waive):
-                    state.stop_repeating(check)
                     self._kp_failure = UnsatisfiedAssumption()
                     return
-                error.add_note(_NOT_REPEATED)
             violation = make_violation(session, error, check, len(session.world.event_log.history))
             record = msgspec.structs.replace(record, verdicts=(violation, *record.verdicts))
         if self.cluster._kp_record is None:

@@ -102,7 +102,7 @@ class MachineRun:
 
     def stop_repeating(self, check: str) -> None:
         """Give no further example a guide, because a check has failed in steps that have passed before."""
-        self.is_unrepeatable = True
+        self.is_unrepeatable = self.source.has_unrepeatable_steps = True
         message = f"{check} failed before any fault, in steps that had passed in an earlier run, so the rules got faults only between them."
         if self.progress is not None:
             self.progress.add_doubts([Doubt("rule-not-repeated", Severity.UNKNOWN, message, "Keep all state in the machine.")])
