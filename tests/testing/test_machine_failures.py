@@ -259,8 +259,8 @@ def test_a_failure_that_happens_once_is_reported_unshrunk_and_its_file_never_pas
         assert part in report
     assert any(cleaned)
     assert killpoint.load(path).comparison == "unknown"
-    with pytest.raises(AssertionError, match="passes-unchanged"), use(ExploreOptions(replay=path)):
-        run_state_machine_as_test(Flaky)
+    with pytest.raises(SkipTest, match="cannot be repeated"):
+        fail(Flaky, replay=path)
 
 
 def test_a_property_that_fails_through_the_side_effect_of_a_rule_keeps_that_rule():
