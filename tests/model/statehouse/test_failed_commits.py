@@ -82,6 +82,7 @@ def test_the_health_service_follows_the_disk_without_further_commits(tmp_path, s
     grpc = pytest.importorskip("grpc")
     health = pytest.importorskip("grpc_health.v1.health_pb2")
     stubs = pytest.importorskip("grpc_health.v1.health_pb2_grpc")
+    pytest.importorskip("statehouse.exceptions")  # without the client, `statehouse` may name this folder
     public = pytest.importorskip("statehouse")
     request, response = health.HealthCheckRequest(), health.HealthCheckResponse
 

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-pytest.importorskip("statehouse")
+pytest.importorskip("statehouse.exceptions")  # without the client, `statehouse` may name this folder
 
 from google.protobuf.json_format import MessageToDict
 from google.protobuf.message import DecodeError

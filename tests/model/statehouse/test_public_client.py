@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-pytest.importorskip("statehouse")
+pytest.importorskip("statehouse.exceptions")  # without the client, `statehouse` may name this folder
 
 from daemons import daemon
 from statehouse import Statehouse, StatehouseError, TransactionError

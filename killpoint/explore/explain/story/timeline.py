@@ -81,7 +81,14 @@ def _order_details(steps: Sequence[Step], context: Context, *, is_complete: bool
         return row.kind, row.sources, words
 
     counts = Counter(identify(step.row) for step in steps)
-    wanted = [step for step in steps if is_complete or step.reason is Reason.RELATED or counts[identify(step.row)] <= RARE]
+    # A late or lost message is unusual however often it happens, so the first of a series stays.
+    first = {identify(step.row): step for step in reversed(steps) if step.row.kind == "message" and step.row.outcome}
+
+    def is_wanted(step: Step) -> bool:
+        shape = identify(step.row)
+        return step.reason is Reason.RELATED or counts[shape] <= RARE or first.get(shape) is step
+
+    wanted = steps if is_complete else filter(is_wanted, steps)
     joined = _join_equal(wanted, context)
     joined.sort(key=lambda step: (step.reason, step.row.index < context.first_action, counts[identify(step.row)], -step.row.index))
     return joined if is_complete else joined[:_MOST_DETAILS]
