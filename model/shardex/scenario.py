@@ -19,7 +19,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from importlib import import_module
-from typing import TYPE_CHECKING, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar
 
 import msgspec
 import trio
@@ -221,7 +221,7 @@ class ShardexScenario(Scenario):
     """
 
     name = "shardex"
-    index: ClassVar[type[Shardex] | None] = None
+    index: ClassVar[type[Any] | None] = None  # naming `Shardex` would import numpy
     """A subclass of `Shardex` to run, or None for `Shardex` itself."""
     tolerates = 1
     settings: ClassVar[Mapping[str, Sequence[Value]]] = {"plainly": (False, True), **SIZES}

@@ -8,17 +8,15 @@ from __future__ import annotations
 from collections.abc import Mapping
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ...properties.history import INFO, REVOKE, THIEF, Complete, Invoke, Outcome, Value
 from ...properties.values import CopyError, take_snapshot
 from ...properties.verdict import kinds_of, takes_revocations
+from ..machine import SimHost
 from ..recording.event_log import EventLog
 from ..recording.payload import capture_result
 from .file_view import FileView, find_machine
-
-if TYPE_CHECKING:
-    from ..machine import SimHost
 
 __all__ = ["Revocations", "Thief"]
 
