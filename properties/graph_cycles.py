@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from .graph import HistoryGraph, Node, copy_subgraph, operations_of
 from .history import Operation, Outcome, Value, render
 from .models.independent import Independent
-from .models.kv import KeyValue
+from .models.kv import KeyValue, settle_absence
 from .models.registers import CasRegister, Register
 from .specification import Specification, overridden
 
@@ -104,8 +104,10 @@ def find_cycle(
         raise NotCoveredError(f"the graph check covers registers and key-value stores, not {specification.name}")
     names = None if functions is None else frozenset(functions)
     keys: dict[Value, list[_RegisterAccess]] = {}
-    for operation in operations_of(graph):
-        if (names is None or operation.function in names) and (access := _classify_access(specification, operation)) is not None:
+    operations = [operation for operation in operations_of(graph) if names is None or operation.function in names]
+    specification = settle_absence(specification, operations)
+    for operation in operations:
+        if (access := _classify_access(specification, operation)) is not None:
             keys.setdefault(access.key, []).append(access)
     if about is not None and (access := _classify_access(specification, about)) is not None:
         keys = {access.key: keys.get(access.key, [])}
@@ -144,7 +146,7 @@ def _classify_access(specification: Specification, operation: Operation) -> _Reg
             values = (None, specification.missing) if result is None and specification.missing is not None else (result,)
             return _RegisterAccess(operation, key, "read", values) if operation.ok else None
         if function == "delete":
-            return None if result is False else _RegisterAccess(operation, key, "write", (specification.missing,))
+            return _RegisterAccess(operation, key, "read" if result is False else "write", (specification.missing,))
         return _RegisterAccess(operation, key, "write" if function == "put" else "other", (argument,))
     if function == "read":
         value = result[1] if keyed and isinstance(result, tuple) and len(result) == 2 else result

@@ -186,3 +186,11 @@ def test_an_item_in_two_answers_does_not_confirm_a_duplicate_within_one() -> Non
     prop = NoDuplicates("audit")
     wrong = Verdict(prop.name, Status.INVALID, "made up", Evidence("duplicate", operations=(0, 1)))
     assert check_on_graph(wrong, [prop], in_sequence(("audit", None, (7,)), ("audit", None, (7,)))).status == "disagreement"
+
+
+def test_an_empty_value_beside_an_absent_key_is_confirmed() -> None:
+    assert checked(Linearizable(KeyValue()), in_sequence(("get", "a", None), ("get", "a", ""))).status == "confirmed"
+
+
+def test_a_delete_that_missed_a_written_key_is_confirmed() -> None:
+    assert checked(Linearizable(KeyValue()), in_sequence(("put", ("a", 1), None), ("delete", "a", False))).status == "confirmed"
