@@ -130,7 +130,8 @@ def five_schedules(monkeypatch):
 
 @pytest.fixture
 def deferred(monkeypatch):
-    """Return the list of the numbers that machines defer."""
+    """Return the list of the numbers that machines defer.  All of them wait until the end."""
+    monkeypatch.setattr("killpoint.testing.machines.search.batches._MOST_WAITING", float("inf"))
     numbers = []
 
     def note(given, *arguments):

@@ -177,6 +177,10 @@ class Suspicions:
         if self.open.pop(number, None) or number in self._earlier:
             self._remove(number)
 
+    def renew_last_turns(self) -> None:
+        """Give the later second attempts their whole time, after one that came early."""
+        self._last_turns = None
+
     def _choose_limit(self, *, is_last: bool) -> float:
         if self._is_timed and is_last:
             self._last_turns = self._last_turns or self.shortener.limit.start_another(LAST_TURN)

@@ -44,6 +44,7 @@ class TimeLimit:
         self.counts_cpu = counts_cpu
         self._start = _read_clocks()
         self._next_look = self._start.wall + seconds
+        self._uncounted = 0.0
 
     @classmethod
     def by_default(cls, seconds: float, scenario: type[Scenario]) -> Self:
@@ -65,9 +66,8 @@ class TimeLimit:
     def spent(self) -> float:
         """The seconds that have counted so far.  They never exceed the wall time, even if several threads compute."""
         wall = self.wall_seconds
-        if not self.counts_cpu:
-            return wall
-        return min(max(self._measure_cpu(), wall / CAP), wall)
+        passed = min(max(self._measure_cpu(), wall / CAP), wall) if self.counts_cpu else wall
+        return passed - self._uncounted
 
     @property
     def left(self) -> float:
@@ -87,6 +87,15 @@ class TimeLimit:
         left = self.left
         self._next_look = now + left
         return left <= 0
+
+    @contextmanager
+    def pause(self) -> Iterator[None]:
+        """Give back the seconds that the block has taken."""
+        before = self.spent
+        try:
+            yield
+        finally:
+            self._uncounted += self.spent - before
 
     def describe(self) -> str:
         """Return the limit with its clock, such as `60 s of CPU time`."""

@@ -7,6 +7,7 @@ import subprocess
 import sys
 from contextlib import suppress
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 import suspected_systems as systems
@@ -29,7 +30,7 @@ from killpoint.sim.recovery import availability, hangs, paces
 from killpoint.sim.session import run
 from killpoint.sim.session.recovery_phase import RecoveryPhase
 from killpoint.sim.workload.storms import StormError
-from killpoint.testing.machines.search import config
+from killpoint.testing.machines.search import batches, config
 from killpoint.testing.machines.search.failed_run import FailedRun
 
 pytestmark = pytest.mark.medium
@@ -147,6 +148,28 @@ def test_a_search_with_a_count_defers_a_few_suspects_and_then_confirms_one(monke
     assert (code, result["failure"]["found_at"], list_files()) == (1, 3, [])
 
 
+@pytest.mark.parametrize("has_rules", [False, True])
+def test_a_timed_machine_confirms_its_first_suspect_once_a_second_waits(monkeypatch, has_rules):
+    monkeypatch.setattr(suspicions, "FIRST_TURN", 0.0)
+    monkeypatch.setattr(config, "_count", lambda *_arguments, **_keywords: None)
+    turns, watch = [], Suspicions.watch
+    monkeypatch.setattr(Suspicions, "watch", lambda self, number, **options: turns.append(number) or watch(self, number, **options))
+    with pytest.raises(AssertionError, match="NoHang"):
+        run_test(make_machine("Dead", has_rules=has_rules), jobs=1)
+    assert turns.count(0) > 1
+    assert max(turns) < config.PROFILES["default"] / 2  # the search has not run to its end first
+
+
+def test_a_paused_limit_gives_back_its_time(monkeypatch):
+    clock = SimpleNamespace(now=0.0, monotonic=lambda: clock.now, process_time=lambda: 0.0)
+    monkeypatch.setattr("killpoint.explore.support.time_limits.time", clock)
+    limit = TimeLimit(10.0)
+    clock.now += 4.0
+    with limit.pause():
+        clock.now += 30.0
+    assert (limit.left, limit.is_reached()) == (6.0, False)
+
+
 @pytest.fixture
 def _two_timed_schedules(monkeypatch):
     monkeypatch.setattr(suspicions, "FIRST_TURN", 0.0)
@@ -178,6 +201,7 @@ def test_a_confirmation_that_uses_up_its_last_turn_fails_a_machine(monkeypatch, 
 @pytest.mark.parametrize("jobs", [1, 2])
 def test_a_suspect_that_gets_no_last_turn_is_a_warning(monkeypatch, jobs):
     monkeypatch.setattr(search_state, "run_deferred", lambda *_arguments: None)
+    monkeypatch.setattr(batches, "_MOST_WAITING", 3)
     with pytest.raises(AssertionError, match=r"warning \[suspected\]: The time limit .* 1 other schedule too"):
         run_test(machine(systems.Dead), jobs=jobs, strict=True)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
+from math import inf
 
 from hypothesis import Verbosity
 from hypothesis.database import InMemoryExampleDatabase
@@ -22,6 +23,9 @@ __all__ = ["BatchSearch"]
 __tracebackhide__ = True  # pytest shows the user's frames only
 
 _TARGETS = "hypothesis.target() steers each run by the earlier ones"
+
+_MOST_WAITING = 2
+"""The deferred suspects at which the first is confirmed at once.  A stall that recurs would spend the search on first turns."""
 
 
 @dataclass(frozen=True)
@@ -47,6 +51,7 @@ class BatchSearch:
         self._config = progress.config
         self._plan = plan
         self._run = run
+        self._has_confirmed_early = False
         self._jobs = Lookahead(self._config.options, self._config.source.roots, self._work, progress.show)
 
     def find_failure(self) -> FailedRun | Record | None:
@@ -60,7 +65,7 @@ class BatchSearch:
                 jobs.use_one_job("Hypothesis's backend may learn from each run")
             batch = self._plan_next(0, 0)
             while not progress.is_enough(batch.done) or jobs.has_begun(batch):
-                found = self._complete(batch)
+                found = self._complete(batch) or self._confirm_early()
                 if found is not None:
                     return found
                 if progress.position != batch.done + batch.size:
@@ -93,6 +98,32 @@ class BatchSearch:
         found = self._run(batch, self._progress)
         if found is None:
             self._jobs.confirm_pass(batch)
+        return found
+
+    def is_confirmation_due(self) -> bool:
+        """Return True if so many suspects wait in a timed search that the first must be confirmed now.  That happens only once."""
+        if self._has_confirmed_early or self._progress.limit.seconds == inf:
+            return False
+        return len(self._list_waiting()) >= _MOST_WAITING
+
+    def _list_waiting(self) -> list[int]:
+        return sorted(self._progress.state.deferred.keys() & self._progress.suspicions.open.keys())
+
+    def _confirm_early(self) -> FailedRun | Record | None:
+        """Give the first suspect its last turn once others wait too.  It would get that turn anyway, so the search loses no time."""
+        progress = self._progress
+        if not self.is_confirmation_due():
+            return None
+        self._has_confirmed_early = True
+        if self._config.is_default_search:
+            self._config.options.extend_timeout()
+        first, results = progress.state.deferred[self._list_waiting()[0]], dict(progress.results)
+        with progress.limit.pause():
+            found = self._run_deferred(first.done)
+        if found is None and first.done in progress.suspicions.open:  # still undecided, and later batches must keep their positions
+            progress.state.deferred[first.done] = first
+        progress.results.update(results)  # the workers' batches were planned from these
+        progress.suspicions.renew_last_turns()
         return found
 
     def _complete_deferred(self) -> FailedRun | Record | None:

@@ -42,7 +42,7 @@ def explore_numbered(kind: type[MachineCore], progress: Progress) -> FailedRun |
 
     def is_over() -> bool:
         # A worker's failure must be repeated even if the time is up.
-        return jobs == 1 and progress.is_enough(progress.position)
+        return jobs == 1 and (progress.is_enough(progress.position) or batches.is_confirmation_due())
 
     def run(batch: Batch, counts: Progress) -> Record | None:
         numbers = range(batch.done, batch.done + batch.size)
@@ -54,7 +54,8 @@ def explore_numbered(kind: type[MachineCore], progress: Progress) -> FailedRun |
             kind, counts, numbers, config.max_actions, is_over, defer=partial(_defer_one, counts), watch=counts.suspicions.watch
         )
 
-    return BatchSearch(progress, plan, run).find_failure()
+    batches = BatchSearch(progress, plan, run)
+    return batches.find_failure()
 
 
 def _defer_one(progress: Progress, number: int) -> None:
