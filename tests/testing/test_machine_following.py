@@ -7,12 +7,13 @@ from hypothesis import Phase, settings
 from hypothesis.stateful import invariant, rule
 from small_systems import Correct, replica
 
-from killpoint import Cluster, ClusterMachine, Inject, Scenario, ScenarioError, Unknown, faults, operation
-from killpoint.explore.generate import survey_single_faults
+from killpoint import Call, Cluster, ClusterMachine, Inject, Scenario, ScenarioError, Schedule, Unknown, faults, operation
+from killpoint.explore.generate import Generated, survey_single_faults
 from killpoint.explore.nemeses.long_runs import nemesis as long_runs
 from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.properties import Available
 from killpoint.sim.session import run
+from killpoint.testing.machines.runs import following
 from killpoint.testing.machines.search import allotment
 from killpoint.testing.machines.search.progress import Progress
 
@@ -62,6 +63,31 @@ def test_rules_come_between_the_actions_and_unique_values_keep_rising(records, m
         values = [each.argument for each in record.history.operations if each.function == "write"]
         assert values == sorted(set(values))
         assert run(record.schedule, Correct).digest == record.digest
+
+
+def test_a_schedule_that_has_failed_while_it_was_drawn_is_followed_unchanged(monkeypatch):
+    async def serve(host):
+        while True:
+            message = await host.receive()
+            assert message.body != "fire"
+            message.reply(None)
+
+    class Trap(Scenario):
+        hosts = {"n1": serve}  # noqa: RUF012
+
+        @operation(word=["wait"])
+        async def say(self, client, word):
+            await client.request("n1", word, timeout=1.0)
+
+    words = enumerate([*["wait"] * 7, "fire"], 1)
+    schedule = Schedule("Trap", seed=0, actions=tuple(Call(float(at), "c1", "say", {"word": word}) for at, word in words))
+    monkeypatch.setattr(following, "generate_named", lambda *_arguments, **_keywords: Generated(schedule, (), run(schedule, Trap)))
+    generated = following.draw_followed.__wrapped__(Trap, None, None, 0, 0, (), None)
+    with pytest.raises(AssertionError, match="NoCrash"), Cluster.from_schedule(Trap, schedule.replace(actions=())) as cluster:  # noqa: PT012
+        follower = following.Follower(cluster, generated, interleaves=True)
+        assert not follower.interleaves
+        for action in follower.take_part(lambda: False):
+            follower.apply(action)
 
 
 def test_an_invariant_sees_a_passing_fault_and_is_shrunk_to_it(monkeypatch):

@@ -17,6 +17,7 @@ from ....explore.generate import Generated, generate_named
 from ....explore.nemeses.context import fault_mix
 from ....explore.nemeses.kinds import Kind
 from ....explore.nemeses.selection import is_built_in
+from ....sim.base.run_options import UNPROBED
 from ....sim.faults.contract import Contract, select_entries
 from ....sim.scenario import Scenario
 from ....sim.scenario.unique_values import renumber_action
@@ -44,9 +45,11 @@ class Follower:
         self._applied = 0
         self._delay = 0.0
         self.remaining = deque(pin_choices(actions))  # rules and shrinking change the positions
+        self._has_failed = generated.record is not None and generated.record.failure is not None
+        """Whether the schedule has failed while it was drawn.  Any change could then lose that failure."""
         has_load = any(isinstance(action, Load) for action in actions)
         # A load keeps the clients busy, so a rule could not call.  A rule's time would move the calls out of a held step.
-        self.interleaves = interleaves and not has_load and not generated.held_steps.listed
+        self.interleaves = interleaves and not has_load and not generated.held_steps.listed and not self._has_failed
         self._part = ceil(len(actions) / _PARTS) if self.interleaves else len(actions)
         self._may_renumber = all(map(is_built_in, generated.nemeses))  # a user's nemesis may use a value in another call
         if not self._may_renumber:
@@ -57,7 +60,7 @@ class Follower:
     def take_part(self, keeps: Callable[[], bool]) -> list[Action]:
         """Remove the next part from `remaining`, and return those of its actions for which `keeps` returns True."""
         part = [self.remaining.popleft() for _ in range(min(self._part, len(self.remaining)))]
-        return [action for action in part if keeps()]
+        return [action for action in part if keeps() or self._has_failed]
 
     def apply(self, action: Action) -> None:
         """Advance to the time of an action, and apply it."""
@@ -96,10 +99,14 @@ class Follower:
 def draw_followed(
     scenario: Any, mutant: str | None, budget: str | None, seed: int, number: int, without: tuple[str, ...], nemesis: str | None
 ) -> Generated:
-    """Return schedule `number` of a seed, without its run.  A long run gets time to catch up, because the machine may change it."""
-    generated = generate_named(scenario, seed, number, mutant=mutant, budget=budget, nemesis=nemesis, without=without)
+    """Return schedule `number` of a seed, with its run only if that has failed.
+
+    The run is not probed for hangs, because the machine's own run is.  A long one gets time to catch up, because the machine may change it.
+    """
+    generated = generate_named(scenario, seed, number, mutant=mutant, budget=budget, nemesis=nemesis, without=without, options=UNPROBED)
+    has_failed = generated.record is not None and generated.record.failure is not None
     catch_up = generated.schedule.catch_up or generated.is_long
-    return generated._replace(schedule=generated.schedule.replace(catch_up=catch_up), record=None)
+    return generated._replace(schedule=generated.schedule.replace(catch_up=catch_up), record=generated.record if has_failed else None)
 
 
 def restrict_scenario(
