@@ -23,7 +23,7 @@ CODES = (
     *("login-redirect", "ambiguous-redirect", "few-ok", "serial-calls"),
     # Properties
     *("need-unmet", "never-written", "judged-nothing", "undecided", "never-decided", "condition-never-held"),
-    *("theft-not-judged", "combination-untested"),
+    *("theft-not-judged", "combination-untested", "verifiers-omit-hosts"),
     # Recovery
     *("recovery-unconfirmed", "no-recovery", "stuck-operation", "invariant-in-recovery", "excused-stall"),
     *("thread-died", "reconnect-storm", "suspected"),

@@ -93,12 +93,12 @@ class ErrorLog:
         """Undo `close`, because an exception has to fail the run."""
         self.is_closed = False
 
-    def count(self, handling: Handling, error: BaseException, where: str = "") -> None:
-        """Count an exception at `where`, or else at the line that raised it."""
+    def count(self, handling: Handling, error: BaseException, where: str = "", *, label: str = "") -> None:
+        """Count an exception at `where`, or else at the line that raised it.  Reports call it `label`, or else by its type."""
         if self.is_closed:
             return
         error = unwrap_group(error)
-        key = handling, type(error).__name__, where or locate(error)
+        key = handling, label or type(error).__name__, where or locate(error)
         self.counts[key] += 1
         self.messages[key] = read_message(error)
 

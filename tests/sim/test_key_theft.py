@@ -10,7 +10,9 @@ import trio
 
 from killpoint import Inject, KeyTheft, ScenarioError, Schedule, faults
 from killpoint.explore.campaign import search
+from killpoint.explore.campaign.preflight import find_declaration_doubts
 from killpoint.properties import Agreement, Converges, Observe, RevocationEnforced, Status, Verdict
+from killpoint.report.handled import unanswered_lines
 from killpoint.sim.session import run
 
 pytestmark = pytest.mark.medium
@@ -203,3 +205,30 @@ def test_a_librarys_own_timeout_is_a_lost_answer_that_the_record_names(kind, is_
     record = steal_twice(vary(present=present))
     assert (record.failure is None) == is_lost
     assert [error.error for error in record.errors] == ([kind.__name__] if is_lost else [])
+
+
+async def database(host):
+    await trio.sleep_forever()
+
+
+@pytest.mark.parametrize(
+    ("members", "found"),
+    [
+        ({}, []),
+        ({"verifiers": ["a"]}, [("warning", "a, and none to b.  A verifier's program also runs on b.")]),
+        ({"spares": {"c": verifier}}, [("warning", "a and b, and none to c.  A verifier's program also runs on c.")]),
+        ({"hosts": {"a": verifier, "db": database}, "verifiers": ["a"]}, [("advice", "a, and none to db.")]),
+    ],
+)
+def test_a_search_names_the_hosts_that_get_no_forgery(members, found):
+    doubts = [doubt for doubt in find_declaration_doubts(vary(**members)) if doubt.code == "verifiers-omit-hosts"]
+    assert [(doubt.severity, doubt.message.removeprefix("The thief presents forgeries to ")) for doubt in doubts] == found
+
+
+def test_a_report_names_the_file_that_the_thief_did_not_find():
+    async def steal(self, host, name):
+        return "k1", host.files("a").read_bytes("/etc/typo.pem")
+
+    record = steal_twice(vary(steal=steal))
+    assert record.status is Status.UNKNOWN
+    assert "No such file or directory on a: '/etc/typo.pem' at " in unanswered_lines(record)[0]

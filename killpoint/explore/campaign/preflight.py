@@ -12,7 +12,7 @@ from ...sim.fault import Fault
 from ...sim.faults.disk import BitRot, Scar, TruncatedFile
 from ...sim.processes import find_process_hosts, list_missing_guards, list_refused_kinds
 from ...sim.scenario import Scenario
-from ...sim.scenario.key_theft import KeyTheft, find_theft_doubts
+from ...sim.scenario.key_theft import KeyTheft, find_theft_doubts, find_unchecked_hosts
 from ...sim.scenario.keys import list_read_back
 from ...sim.scenario.settings import list_misplaced
 
@@ -51,8 +51,10 @@ def find_declaration_doubts(scenario: type[Scenario]) -> Iterator[Doubt]:
     yield from _check_settings(scenario)
     yield from find_guard_doubts(scenario)
     yield from _check_damage(scenario)
-    if issubclass(scenario, KeyTheft) and "compromise-key" not in scenario.faults.names():  # otherwise the first theft reports it
-        yield from find_theft_doubts(scenario)
+    if issubclass(scenario, KeyTheft):
+        yield from find_unchecked_hosts(scenario)
+        if "compromise-key" not in scenario.faults.names():  # otherwise the first theft reports it
+            yield from find_theft_doubts(scenario)
     if not scenario._kp_private_hooks().serves_clients:  # a script or a marked test declares neither
         return
     # Programs without operations check themselves, and are often searched only for races.
