@@ -9,6 +9,7 @@ from typing import ClassVar
 from .._support.differences import describe_difference, list_differing
 from ..history import Event, HistoryError, Incident, Observe, Value, render
 from ..judged import Judged, Need
+from ..values.nan import NAN_ADVICE, contains_nan
 from ..verdict import Evidence, Monitor, Status, Verdict, flatten_items
 
 __all__ = ["Agreement"]
@@ -78,6 +79,8 @@ class _AgreementMonitor:
         self._compared += 1
         if value == agreed:
             return None
+        if contains_nan(value) and contains_nan(agreed):
+            raise HistoryError(f"{self._property.name} cannot compare {event.host}'s value for {render(key)}: it holds NaN, {NAN_ADVICE}")
         return self._disagreement_verdict(key, (agreed, first), (value, event))
 
     def _read_decision(self, event: Observe) -> tuple[Value, Value]:

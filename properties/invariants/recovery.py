@@ -10,8 +10,9 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import ClassVar
 
-from ..history import Complete, Event, Incident, Invoke, Operation, Outcome, Value, call_text, is_refusal, operation_of
+from ..history import Complete, Event, HistoryError, Incident, Invoke, Operation, Outcome, Value, call_text, is_refusal, operation_of
 from ..judged import Judged, Need
+from ..values.nan import NAN_ADVICE, contains_nan
 from ..verdict import Evidence, Monitor, Status, Verdict, flatten_items
 from .fault_context import FaultContext
 from .selectors import (
@@ -115,6 +116,9 @@ class _DurabilityMonitor:
             else:
                 reason = f"all {len(due)} items that were {before} survived" if due else f"nothing was {before}"
             return Verdict(name, Status.VALID, reason)
+        for item, by in lost.items():
+            if contains_nan(item):
+                raise HistoryError(f"{name} cannot look for the item of {by.describe()}: it holds NaN, {NAN_ADVICE}")
         lines = [f"{by.describe()}, acknowledged at {by.completed_at:.3f} s" for by in [*lost.values()][:SHOWN]]
         lines.append(f"{audit.process} {audit.function}, invoked at {audit.invoked_at:.3f} s, does not show {format_items(lost)}")
         operations = (*(by.id for by in lost.values()), audit.id)

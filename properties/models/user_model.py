@@ -21,8 +21,7 @@ from typing import Any, NoReturn, TypeVar
 
 from ..history import Operation, Outcome, Value, call_text, render
 from ..specification import Call, Refusal, Specification, SpecificationError, State, call_of
-from ..values.kinds import get_class, list_fields
-from ..values.records import has_own_equality, list_compared
+from ..values.nan import NAN_ADVICE, contains_nan
 from .independent import Independent
 from .plain.model import PlainModel
 
@@ -86,21 +85,9 @@ def find_unusable_value(operations: Sequence[Operation]) -> SpecificationError |
             except TypeError:
                 kind = type(value).__name__
                 return SpecificationError(f"{where} is {render(value)}, and a {kind} is not hashable: make it a tuple of values")
-            if _contains_nan(value):
-                return SpecificationError(f"{where} is {render(value)}, which equals nothing, not even itself: record it as a string")
+            if contains_nan(value):
+                return SpecificationError(f"{where} is {render(value)}, {NAN_ADVICE}")
     return None
-
-
-def _contains_nan(value: Value) -> bool:
-    """Return True if the value, or a part that its `==` compares, does not equal itself."""
-    kind = get_class(value)
-    if isinstance(value, dict):
-        return any(map(_contains_nan, value.items()))
-    if isinstance(value, tuple | frozenset):
-        return any(map(_contains_nan, value))
-    if list_fields(kind) is not None and not has_own_equality(kind):
-        return any(_contains_nan(getattr(value, name)) for name in list_compared(kind))
-    return value != value
 
 
 def _is_too_deep(value: Value) -> bool:

@@ -13,6 +13,7 @@ A value that crosses a boundary is copied in two steps.  `take_snapshot` makes a
 | `stand_ins` | replacements for the classes of a history that are not loaded |
 | `encoding`, `decoding` | JSON that keeps types |
 | `parts` | the parts of a snapshot in a fixed order, and text that identifies a value |
+| `nan` | the test for a value that does not equal its copy |
 | `fingerprints` | hashes that keep unequal states apart |
 
 A value returns from a file with its type, or is an error.  A file names a class, and never imports it.

@@ -20,6 +20,7 @@ from ..history import FAIL, FINAL_READ, OK, Complete, Event, Incident, Invoke, O
 from ..models.revealing import RevealingOperations
 from ..models.user_model import check_outcome_types
 from ..specification import SpecificationError
+from ..values.nan import NAN_ADVICE, contains_nan
 from ..verdict import Monitor, Status, Verdict
 
 __all__ = ["NO_FINAL_READ", "Workload", "WorkloadMonitor", "events"]
@@ -75,7 +76,7 @@ class Workload(ABC):
             The verdict, with evidence if it is invalid.
 
         Raises:
-            SpecificationError: An operation is malformed, or its function is in `unfit`.
+            SpecificationError: An operation is malformed, or its function is in `unfit`.  Or a NaN in an argument may explain a violation.
         """
         given = check_outcome_types(operations)
         self.refuse_unfit(given)
@@ -84,7 +85,10 @@ class Workload(ABC):
         if not chosen:
             return Verdict(self.name, Status.VALID, "there are no operations to judge")
         with gc_disabled():
-            return self._check_operations(chosen)
+            verdict = self._check_operations(chosen)
+        if verdict.status is Status.INVALID:
+            _refuse_nan_arguments(chosen)
+        return verdict
 
     def refuse_unfit(self, operations: Iterable[Operation]) -> None:
         """Reject a history that uses a function in `unfit`.
@@ -160,6 +164,13 @@ class WorkloadMonitor(BatchMonitor):
         elif _is_fault(event):
             self._last_fault = (event,)
         return super().feed(event)
+
+
+def _refuse_nan_arguments(operations: Iterable[Operation]) -> None:
+    """Raise `SpecificationError` if a call has sent a NaN, which would look lost.  A NaN that only the system returns is its own fault."""
+    for operation in operations:
+        if contains_nan(operation.argument):
+            raise SpecificationError(f"the argument of {operation.describe()} holds NaN, {NAN_ADVICE}")
 
 
 def _begins_recovery(event: Event) -> bool:

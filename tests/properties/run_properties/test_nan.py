@@ -1,0 +1,50 @@
+"""A NaN that a system has kept is an error of the test, and never a violation."""
+
+import pytest
+
+from killpoint.properties import (
+    Agreement,
+    Complete,
+    Converges,
+    Durable,
+    Incident,
+    Invoke,
+    Observe,
+    Outcome,
+    SetFinal,
+    SetFull,
+    Status,
+    TotalQueue,
+    verdict_of,
+)
+
+
+def make_reading(number="nan"):
+    return "boiler", float(number)
+
+
+def store_and_read(write, read, item, found):
+    stored = [Invoke(0, 0.0, "c1", 0, write, item), Complete(1, 1.0, "c1", 0, Outcome.OK, None), Incident(2, 2.0, "calm", None, {})]
+    return [*stored, Invoke(3, 3.0, "c1", 1, read, None), Complete(4, 4.0, "c1", 1, Outcome.OK, found)]
+
+
+@pytest.mark.parametrize(
+    ("prop", "write", "read"),
+    [(Durable("add", "read"), "add", "read"), (SetFinal(), "add", "read"), (SetFull(), "add", "read"), (TotalQueue(), "enqueue", "drain")],
+)
+def test_a_stored_nan_is_an_error_but_one_that_replaces_a_number_is_a_violation(prop, write, read):
+    with pytest.raises(ValueError, match=r"holds NaN.*record it as a string"):
+        verdict_of(prop, store_and_read(write, read, make_reading(), (make_reading(),)))
+    assert verdict_of(prop, store_and_read(write, read, make_reading(7), (make_reading(),))).status is Status.INVALID
+
+
+def observe(*readings):
+    events = [Observe(place, 0.0, f"n{place}", 1, {"state": reading}) for place, reading in enumerate(readings)]
+    return [*events, Incident(len(events), 1.0, "calm", None, {})]
+
+
+@pytest.mark.parametrize("prop", [Agreement("state"), Converges("state")])
+def test_two_nans_are_an_error_but_one_beside_a_number_is_a_violation(prop):
+    with pytest.raises(ValueError, match=r"holds NaN.*record it as a string"):
+        verdict_of(prop, observe(make_reading(), make_reading()))
+    assert verdict_of(prop, observe(make_reading(), make_reading(7))).status is Status.INVALID
