@@ -360,6 +360,16 @@ def test_replay_and_explore_warn_when_a_change_makes_the_fault_miss(killpoint: K
 
 
 @pytest.mark.medium
+@pytest.mark.parametrize(("waive", "code", "verdict"), [((), 2, "unknown"), (("stale-schedule",), 0, "valid")])
+def test_a_stale_replay_is_unknown_unless_that_is_waived(killpoint: Killpoint, waive: tuple[str, ...], code: int, verdict: str) -> None:
+    path = save_failure(*LOST)
+    change_scenario('await host.killpoint("saved")', "pass")
+    Path("kept.py").write_text(f"{Path('kept.py').read_text()}\nKept.waive = {waive}\n")
+    ended = killpoint("replay", path, "--json")
+    assert (ended.code, ended.document["verdict"]) == (code, verdict)
+
+
+@pytest.mark.medium
 def test_a_saved_failure_that_became_unknown_does_not_count_as_passed(killpoint: Killpoint, monkeypatch: pytest.MonkeyPatch) -> None:
     save_failure(*LOST)
     refusal = 'with __import__("contextlib").suppress(Exception): await host.killpoint("saved"); __import__("os").fork()'
