@@ -53,13 +53,19 @@ class ValueWriter:
         return msgspec.structs.replace(call, arguments=arguments)
 
     def encode_fault(self, fault: Fault) -> dict[str, object]:
-        """Return the fields of a fault.  They are tagged only if their annotations cannot restore them."""
+        """Return the fields of a fault.  They are tagged only if their annotations cannot restore them, or one has a source."""
         fields = msgspec.structs.asdict(fault)
+        if any(isinstance(value, SecretSource) for value in fields.values()):
+            return self._tag_fields(fault)
         with suppress(TypeError, ValueError, msgspec.MsgspecError):
             plain: dict[str, object] = msgspec.to_builtins(fault) | {name: fields[name] for name in fault.if_not_stored}
             is_built_in = type(fault).__module__.startswith(f"{__package__}.")
             if is_built_in or not is_value(fault) or msgspec.convert(json.loads(json.dumps(plain)), type(fault)) == fault:
                 return plain
+        return self._tag_fields(fault)
+
+    def _tag_fields(self, fault: Fault) -> dict[str, object]:
+        fields = msgspec.structs.asdict(fault)
         return {FAULT_FIELDS: {name: self.encode(value, f"the field {name} of {fault.kind()}") for name, value in fields.items()}}
 
     def encode(self, value: Value, place: str) -> object:

@@ -27,9 +27,10 @@ from killpoint.properties.readers import write_history
 from killpoint.properties.values import to_json
 from killpoint.properties.writers import write_as
 from killpoint.sim import codec
+from killpoint.sim.fault import Fault, FaultOutcome
 from killpoint.sim.processes.file_states import read_inputs
 from killpoint.sim.processes.read_cache import Entry, ReadCache
-from killpoint.sim.schedule import Call, Drawn, MachineSteps, Schedule, Step
+from killpoint.sim.schedule import Call, Drawn, Inject, MachineSteps, Schedule, Step
 from killpoint.sim.session import run
 
 WORD = "inVented41Kq77zP"
@@ -351,3 +352,24 @@ def test_hypothesis_stores_no_secret_of_a_passing_example(is_secret, monkeypatch
     with warnings.catch_warnings(action="ignore"):  # three schedules raise doubts
         Entering.TestCase().runTest()
     assert bool(list_leaks(word)) != is_secret
+
+
+class Relogin(Fault, frozen=True):
+    url: str = "amqp://queue/"
+
+    def __post_init__(self):
+        assert self.url.startswith("amqp://")
+
+    def strike(self, world):
+        return FaultOutcome("struck", ("db",))
+
+
+@pytest.mark.medium
+def test_a_custom_fault_is_stored_with_the_variable_of_its_secret(capsys, monkeypatch):
+    actions = Inject(0.1, Relogin(f"amqp://other:{WORD}@queue/", duration=0.5)), Call(0.2, "c1", "send", {"item": 0})
+    Run(run(Schedule(f"{__file__}:Service", 1, actions), Service), Service).save("saved")
+    assert (capsys.readouterr().err, list_leaks()) == ("", [])
+    assert load("saved").schedule.actions == actions
+    monkeypatch.delenv("BROKER_URL")
+    with pytest.raises(codec.ScheduleError, match="set the variable 'BROKER_URL'"):
+        codec.read(Path("saved"), Service)

@@ -1,4 +1,4 @@
-"""Replace the secrets in a schedule's settings and arguments by their sources, from which a replay fetches them."""
+"""Replace the secrets in a schedule's settings, arguments and faults by their sources, from which a replay fetches them."""
 
 from __future__ import annotations
 
@@ -7,13 +7,15 @@ import os
 import re
 from collections.abc import Mapping
 from contextlib import suppress
+from copy import copy
 
-from msgspec.structs import replace
+from msgspec.structs import asdict, force_setattr, replace
 
 from ...properties._secrets.masking import list_secrets
 from ...properties.history import Value
 from ...properties.values import Decoder, RestoreError, StoreError, to_json
 from ...sim.codec import SecretSource, escape_for_json, list_choices, name_slice
+from ...sim.fault import Fault
 from ...sim.scenario import OperationSpec, Scenario
 from ...sim.scenario.schedule_validation import operations_of
 from ...sim.schedule import Action, Call, Inject, Load, Schedule, Trigger
@@ -28,8 +30,8 @@ _SHORTEST = 6
 def withhold_secrets(schedule: Schedule, scenario: type[Scenario]) -> Schedule:
     """Return a schedule for `codec.encode`, which cannot run.
 
-    No setting keeps a secret.  An argument keeps one that is neither listed nor in the environment, because a strategy may have made it up,
-    and the user could then not supply it.
+    No setting keeps a secret.  An argument or a fault keeps one that is neither listed nor in the environment, because a strategy may have
+    made it up, and the user could then not supply it.
     """
     schedule = strip_secrets(schedule)
     if not find_secret((schedule.settings, schedule.actions)):
@@ -68,10 +70,19 @@ def _withhold_setting(name: str, value: Value, choices: object) -> Value:
 def _withhold_action(action: Action, operations: Mapping[str, OperationSpec]) -> Action:
     if not isinstance(action, Inject):
         return _withhold_call(action, operations)
+    action = replace(action, fault=_withhold_fault(action.fault))
     if not isinstance(action.boundary, Trigger):
         return action
     calls = tuple(_withhold_call(call, operations) for call in action.boundary.calls)
     return replace(action, boundary=replace(action.boundary, calls=calls))
+
+
+def _withhold_fault(fault: Fault) -> Fault:
+    withheld = copy(fault)  # `replace` would pass the sources to `__post_init__`
+    for name, value in asdict(fault).items():
+        if find_secret({name: value}):
+            force_setattr(withheld, name, _cut_out_variables(value) or value)
+    return withheld
 
 
 def _withhold_call(call: Call, operations: Mapping[str, OperationSpec]) -> Call:
