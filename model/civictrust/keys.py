@@ -133,6 +133,10 @@ class KeyRing:
             return True
         return False
 
+    def derive_secret(self, seed: bytes) -> bytes:
+        """Return the secret of a new key.  Without the passphrase, the seed reveals nothing about it."""
+        return hmac.digest(self._derive_key(b"new key"), seed, "sha256")
+
     def seal(self, key: str, secret: bytes) -> bytes:
         """Encrypt a secret for this installation's nodes with ChaCha20-Poly1305 (RFC 8439), bound to the key's id.
 

@@ -1,6 +1,6 @@
 """`civictrust keys`: list, register, rotate and revoke issuers' keys.
 
-A new secret is generated here and sent to the leader, which seals it.  It is never stored unencrypted.
+A random seed is generated here and sent to the leader, which derives the new secret from it and seals that.
 """
 
 from __future__ import annotations

@@ -73,7 +73,16 @@ class ServedNode(CivicTrustNode):
             await self.read_barrier()
             for command in self._pending.list_commands(self.ledger):
                 await self.raft.propose(command)
-        return await super()._compute_reply(body)
+        return await super()._compute_reply(self._derive_new_key(body))
+
+    def _derive_new_key(self, body: Value) -> Value:
+        """Replace the seed in a request for a new key by the key's secret.  Anyone on the network may have read the seed."""
+        match body:
+            case ("register" | "rotate" as action, issuer, key, bytes(seed), *rest):
+                return (action, issuer, key, self.keys.derive_secret(seed), *rest)
+            case ("replace-key", key, since, new, bytes(seed)):
+                return ("replace-key", key, since, new, self.keys.derive_secret(seed))
+        return body
 
     async def _submit_pending_revocations(self) -> None:
         """Send the lost revocations to the leader, whose machine may have been restored without them."""

@@ -6,9 +6,10 @@ import socket
 
 import msgspec
 import pytest
-from clusters import cluster, until
+from clusters import civictrust, cluster, until
 
-from killpoint.model.civictrust.command.installation import CLUSTER, OPERATOR, Cluster, Operator, parse_address, read
+from killpoint.model.civictrust.command.installation import CLUSTER, NODE, OPERATOR, Cluster, Node, Operator, parse_address, read
+from killpoint.model.civictrust.keys import KeyRing, public_of
 from killpoint.real.service.auth import Signer, member_proof, new_secret
 from killpoint.real.service.client import RefusedError, ServiceConnection, UnreachableError
 from killpoint.real.service.protocol import REFUSED, Answer, Ask, Greeting, Introduction
@@ -165,3 +166,13 @@ def test_garbage_ends_its_connection_and_nothing_else(alone, told, data):
 def test_a_client_notices_that_it_has_reached_another_cluster(told):
     with pytest.raises(UnreachableError, match=f"cluster {told.name} listens at .* not elsewhere"):
         ServiceConnection(parse_address(told.nodes["n1"]), "elsewhere")
+
+
+def test_the_request_for_a_new_key_does_not_hold_its_secret(alone, monkeypatch):
+    captured = bytes(range(32))
+    monkeypatch.setattr("killpoint.model.civictrust.command.keys.new_secret", lambda: captured)
+    assert civictrust("keys", "register", "harbour", "--cluster", alone.folder).code == 0
+    (row,) = [row for row in civictrust("keys", "list", "--json", "--cluster", alone.folder).json["keys"] if row["issuer"] == "harbour"]
+    ring = read(alone.folder / "n1" / NODE, Node).make_key_ring()
+    assert row["public"] == public_of(ring.derive_secret(captured)).hex() != public_of(captured).hex()
+    assert KeyRing((), "another passphrase").derive_secret(captured) != ring.derive_secret(captured)
