@@ -25,6 +25,7 @@ class Available(ServiceDemand):
     """A connected quorum serves calls while a fault lasts.  List it in `liveness`.
 
     Some runs of a search then keep one kill, pause or partition, stop the noise, and call the operations until each has succeeded.
+    An operation with `any_key` must also get an answer for each of the first three keys, so one stalled shard fails too.
     Many safe protocols do not promise this under one-way or partial cuts.
 
     Cost: a run that stalls is simulated for all of `within`.  The evidence's kind is `unavailable`.

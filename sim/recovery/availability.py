@@ -7,6 +7,9 @@ It runs just before the recovery phase of a schedule with `keeps_fault`.  Its ca
 3. None succeeds after that time either, although the clients ask the healthy hosts.  So their choice of a host is not to blame.
    Clients that ask only healthy hosts have no reason to try others.  Clients under test have to find those hosts by themselves.
 4. It succeeds repeatedly once the fault has ended.  So neither a held lock nor its arguments are to blame.
+
+One shard can stall while the others serve.  So each operation is then checked alone with the first keys of `any_key`, and with
+any other key that got no answer.  Any answer ends that check, because the state of a key may explain a failed call.
 """
 
 from __future__ import annotations
@@ -14,20 +17,22 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
+from itertools import cycle
 from random import Random
 
 from msgspec.structs import asdict
 
-from ...properties.history import FAIL, OK, History
+from ...properties.history import FAIL, OK, History, Value
 from ...properties.verdict import SERVICE_INCIDENT, Service, ServiceDemand, ServiceFinding, Status, Verdict
 from ..budget import impaired
 from ..machine import Machine
 from ..record import Doubt, Severity, Strike
 from ..scenario import Effect, OperationSpec, Scenario, Unique, any_key
+from ..scenario.placeholders import find_keys, replace_keys
 from ..scenario.unique_values import has_unique
 from ..world import World
 from .allowance import Suspicion, charge_work
-from .caller import MOST_WORK, Caller, Result
+from .caller import MOST_WORK, Caller, Probe, Result
 from .lasting_faults import LastingFaults
 from .probes import Probes
 from .promise import find_deadline
@@ -102,12 +107,35 @@ def check_availability(
             machine.armed.clear()
         faults = LastingFaults(world, scenario, strikes, find_patience(prop, scenario))
         faults.end_others()
-        with charge_work(), caller.watch_stall(make_suspicion):
-            finding = _Check(caller, prop, scenario, faults).run()
-        if not world.stopped:
-            # A stopped run gets no finding, which `Available` counts as not judged.
-            world.event_log.emit(SERVICE_INCIDENT, None, None, asdict(finding))
-            caller.await_idle(*caller.clients.states)
+        check = _Check(caller, prop, scenario, faults)
+        if not _record_finding(caller, check, make_suspicion):
+            continue
+        for probe in check.list_unanswered():
+            if not _record_finding(caller, _KeyCheck(caller, prop, scenario, faults, probe), make_suspicion):
+                break
+
+
+def _record_finding(caller: Caller, check: _Check, make_suspicion: Callable[[str], Suspicion] | None) -> bool:
+    """Run a check, record its finding, and let its calls end.  Return True if they were served, and the run goes on."""
+    world = caller.world
+    with charge_work(), caller.watch_stall(make_suspicion):
+        finding = check.run()
+    if world.stopped:  # the run gets no finding, which `Available` counts as not judged
+        return False
+    world.event_log.emit(SERVICE_INCIDENT, None, None, asdict(finding))
+    caller.await_idle(*caller.clients.states)
+    return finding.service == Service.SERVED and not world.stopped
+
+
+def _list_keys(spec: OperationSpec, probe: Probe) -> tuple[Value, ...]:
+    return tuple(key for name, source in spec.arguments.items() for key in find_keys(source, probe.arguments.get(name)))
+
+
+def _set_keys(spec: OperationSpec, probe: Probe, keys: Sequence[Value]) -> Probe:
+    """Return the probe with these keys in the places of `any_key`.  They repeat if it has more places."""
+    supply = cycle(keys)
+    arguments = {name: replace_keys(spec.arguments.get(name), value, lambda _: next(supply)) for name, value in probe.arguments.items()}
+    return probe._replace(arguments=arguments)
 
 
 def _is_write(spec: OperationSpec) -> bool:
@@ -171,6 +199,9 @@ class _Check:
         self._random = Random(0)
         self._results: list[Result] = []
         """The calls that have ended in this round."""
+        self._late: list[Result] = []
+        """The calls that have ended since the start of the second round, when the failover was over."""
+        self._rounds = 0
         self._requests = _Requests(world)
         self._cycle = StallCycle(world)
 
@@ -182,14 +213,38 @@ class _Check:
         finding = self._conclude(Service.NOT_OWED, "nothing was demanded: the fault ended too soon")
         for pause in _PAUSES:
             seconds = pause * self._calm
-            # A round that the fault does not outlast could never prove a stall.
-            if self._world.now + seconds + self._patience >= self._faults.end:
+            if not self._can_prove_stall(seconds):
                 break
             self._caller.wait(seconds)
             finding = self._run_round()
             if finding.service != Service.SERVED:
                 break
         return finding
+
+    def list_unanswered(self) -> Iterator[Probe]:
+        """Yield a call for each demanded operation and key that has had no answer since the failover."""
+        self._collect()
+        operations, client = self._caller.operations, next(iter(self._caller.clients.states))
+        probes = [result.probe for result in self._late]
+        for name in self._demanded:
+            example = self._probes.repeat(name, client)
+            probes += [_set_keys(operations[name], example, any_key[first:] + any_key[:first]) for first in range(len(any_key))]
+        done = {(each.probe.operation, _list_keys(operations[each.probe.operation], each.probe)) for each in self._late if each.is_answered}
+        for probe in probes:
+            name, keys = probe.operation, _list_keys(operations[probe.operation], probe)
+            if keys and name in self._demanded and (name, keys) not in done and self._can_prove_stall(0.0):
+                done.add((name, keys))
+                yield probe
+
+    def _can_prove_stall(self, pause: float) -> bool:
+        """Return True if the fault outlasts a round that begins after `pause` seconds."""
+        return self._world.now + pause + self._patience < self._faults.end
+
+    def _collect(self) -> list[Result]:
+        results = self._caller.collect()
+        if self._rounds > 1:
+            self._late += results
+        return results
 
     def _find_excuse(self) -> str | None:
         return self._faults.find_excuse(self._caller.clients.first_success)
@@ -198,8 +253,9 @@ class _Check:
         return ServiceFinding(self._prop.name, service.value, message)
 
     def _begin_round(self) -> None:
-        self._caller.collect()
+        self._collect()
         self._results = []
+        self._rounds += 1
 
     def _count_successes(self) -> Counter[str]:
         return Counter(result.probe.operation for result in self._results if result.outcome is OK)
@@ -219,18 +275,24 @@ class _Check:
         sources = self._caller.operations[name].arguments.values()
         return name not in self._probes.latest_ok or any(each is not any_key and not isinstance(each, Unique) for each in sources)
 
+    def _make_probe(self, name: str, client: str) -> Probe:
+        # Arguments that have worked are the best guess, but some work only once.
+        is_varied = self._random.random() < 1 / 2
+        return self._probes.vary(name, client, self._random) if is_varied else self._probes.repeat(name, client)
+
+    def _describe(self, names: Sequence[str]) -> str:
+        return " or ".join(names)
+
     def _call_and_wait(self, names: Sequence[str], seconds: float) -> int:
         """Start a call on each idle client, usually of one of these operations, and let time pass.  Return the number of calls."""
         random, idle = self._random, self._caller.clients.list_idle()
         for client in idle:
             name = random.choice(names if random.random() < _FOCUS else self._drawn or names)
-            # Arguments that have worked are the best guess, but some work only once.
-            is_varied = random.random() < 1 / 2
-            self._caller.start(self._probes.vary(name, client, random) if is_varied else self._probes.repeat(name, client))
+            self._caller.start(self._make_probe(name, client))
         if not self._caller.wait(seconds) and not self._world.stopped:  # going on would end the run as a flood
             reason = "the lasting fault took too many events to simulate; lower `within` of Available"
             self._world.event_log.give_up(Verdict(self._prop.name, Status.UNKNOWN, reason))
-        self._results += self._caller.collect()
+        self._results += self._collect()
         return len(idle)
 
     def _call_until(self, list_wanted: Callable[[], Sequence[str]], seconds: float) -> None:
@@ -239,7 +301,7 @@ class _Check:
         began, most_work = world.now, caller.work + MOST_WORK
         while (wanted := list_wanted()) and not world.stopped and world.now < began + seconds and caller.work < most_work:
             if world.now > began + self._calm:  # a failover takes less
-                caller.note_stall(f"no {' or '.join(wanted)} succeeded for {world.now - began:.0f} virtual seconds of a lasting fault")
+                caller.note_stall(f"no {self._describe(wanted)} succeeded for {world.now - began:.0f} virtual seconds of a lasting fault")
             gap = min(_BACK_OFF * (world.now - began), began + seconds - world.now)
             self._call_and_wait(wanted, max(gap, _LEAST_GAP))
 
@@ -267,7 +329,7 @@ class _Check:
         return self._judge_stall(began, self._cycle.describe(world.event_log.history[position:]))
 
     def _give_up(self, seconds: float) -> ServiceFinding:
-        names = " or ".join(self._list_unserved())
+        names = self._describe(self._list_unserved())
         message = f"No {names} succeeded in {seconds:.0f} virtual seconds of a lasting fault, and a longer wait takes too many events."
         if not self._world.stopped:
             self._world.event_log.add_doubt(Doubt("recovery-unconfirmed", Severity.UNKNOWN, message, "Give Available a lower `within`."))
@@ -289,7 +351,7 @@ class _Check:
     def _judge_stall(self, began: float, cycle: Sequence[str]) -> ServiceFinding:
         unserved = self._list_unserved()
         if (excuse := self._find_excuse()) is not None:  # a further host has failed by itself
-            return self._conclude(Service.UNDECIDED, f"no {' or '.join(unserved)} succeeded under a lasting fault, but {excuse}")
+            return self._conclude(Service.UNDECIDED, f"no {self._describe(unserved)} succeeded under a lasting fault, but {excuse}")
         # The quorum cannot be blamed for calls that never reached it.
         tests = self._requests.has_asked_all, self._requests.has_asked_only_healthy, self._requests.has_moved
         suspects = [name for name in unserved if any(test(name) for test in tests)]
@@ -299,7 +361,7 @@ class _Check:
         if self._caller.clients.are_under_test:
             suspects = unserved
         if not suspects:
-            problem = f"no {' or '.join(unserved)} succeeded under a lasting fault, but the clients did not try the healthy hosts"
+            problem = f"no {self._describe(unserved)} succeeded under a lasting fault, but the clients did not try the healthy hosts"
             stalled = (self._caller.describe(each.probe) for each in failures if each.probe.operation in unserved)
             facts = f"{next(stalled, unserved[0])} stalled first; {choices[unserved[0]]}"
             if self._may_ask_dead_host:
@@ -311,11 +373,10 @@ class _Check:
         name = self._find_cured(suspects, len(failures))
         # An operation that fails without the fault too says nothing about availability.
         if name is None:
-            problem = f"no {' or '.join(suspects)} succeeded under a lasting fault, and hardly any after it"
+            problem = f"no {self._describe(suspects)} succeeded under a lasting fault, and hardly any after it"
             return self._conclude(Service.UNDECIDED, f"{problem}; name the operations that must always succeed in `functions`")
-        reason = (
-            f"no {name} succeeded for {ended - began:.0f} virtual seconds, while enough hosts were up and connected: {', '.join(quorum)}"
-        )
+        stall = f"no {self._describe([name])} succeeded for {ended - began:.0f} virtual seconds"
+        reason = f"{stall}, while enough hosts were up and connected: {', '.join(quorum)}"
         lines = (
             *self._faults.describe(),
             *(f"{each} keeps ending with: {errors[each]}" for each in suspects if each in errors),
@@ -373,3 +434,29 @@ class _Check:
                     self._requests.add_request(state.open.function, machine.name, peer)
         else:
             self._requests.add_relay(machine.name, peer)
+
+
+class _KeyCheck(_Check):
+    """The check of one operation with the keys of one call.  Other operations use them too, as one may have to create a key."""
+
+    def __init__(self, caller: Caller, prop: ServiceDemand, scenario: Scenario, faults: LastingFaults, unanswered: Probe) -> None:
+        super().__init__(caller, prop, scenario, faults)
+        self._demanded = [unanswered.operation]
+        self._keys = _list_keys(caller.operations[unanswered.operation], unanswered)
+        self._unanswered = unanswered
+
+    def run(self) -> ServiceFinding:
+        """Call the system until the operation gets an answer, and return the result."""
+        return self._run_round()
+
+    def _list_unserved(self) -> list[str]:
+        answered = {result.probe.operation for result in self._results if result.is_answered}
+        return [name for name in self._demanded if name not in answered]
+
+    def _make_probe(self, name: str, client: str) -> Probe:
+        if name == self._unanswered.operation:
+            return self._unanswered._replace(client=client)
+        return _set_keys(self._caller.operations[name], super()._make_probe(name, client), self._keys)
+
+    def _describe(self, names: Sequence[str]) -> str:  # noqa: ARG002  # only one operation is demanded
+        return self._caller.describe(self._unanswered)
