@@ -11,7 +11,7 @@ from killpoint import Call, Cluster, ClusterMachine, Inject, Scenario, ScenarioE
 from killpoint.explore.generate import Generated, survey_single_faults
 from killpoint.explore.nemeses.long_runs import nemesis as long_runs
 from killpoint.explore.support.options import ExploreOptions, use
-from killpoint.properties import Available
+from killpoint.properties import Available, Status, Verdict
 from killpoint.sim.session import run
 from killpoint.testing.machines.runs import following
 from killpoint.testing.machines.search import allotment
@@ -216,10 +216,48 @@ class Ending(Watched):
 
 
 @pytest.mark.long_runs
-@pytest.mark.parametrize(("kind", "waits"), [(Watched, False), (Acting, True), (Ending, True)])
-def test_a_long_run_waits_to_catch_up_unless_the_machine_only_watches(kind, waits, records, monkeypatch):
+@pytest.mark.parametrize(("kind", "waits"), [(Watched, False), (Acting, False), (Ending, True)])
+def test_a_long_run_waits_to_catch_up_only_if_a_teardown_may_check_its_final_state(kind, waits, records, monkeypatch):
     monkeypatch.setattr(long_runs, "_choose_budget", lambda _ctx: 2_000)
     explore(kind, 2, nemesis="long-runs")
     followed = records[1]
     assert (followed.nemeses, followed.schedule.catch_up) == (("long-runs",), waits)
     assert run(followed.schedule, Correct).digest == followed.digest
+
+
+class Lagging:
+    """Holds only 100 s after the faults have ended."""
+
+    name = "Lagging"
+    judges_final_state = True
+    calm = time = 0.0
+
+    def start(self):
+        return Lagging()
+
+    def feed(self, event):
+        self.time = event.time
+        if getattr(event, "kind", "") == "calm":
+            self.calm = event.time
+
+    def finish(self):
+        is_late = self.time - self.calm < 100
+        return Verdict(self.name, Status.INVALID if is_late else Status.VALID, "it is behind")
+
+
+@pytest.mark.long_runs
+def test_a_long_run_that_needs_time_to_catch_up_is_repeated_with_it_and_counted_once(records, monkeypatch):
+    monkeypatch.setattr(long_runs, "_choose_budget", lambda _ctx: 2_000)
+
+    class Slow(Correct):
+        properties = (Lagging(),)
+
+        @operation(final=True)
+        async def look(self, client):
+            pass
+
+    class Waiting(Acting):
+        scenario = Slow
+
+    explore(Waiting, 2, nemesis="long-runs")
+    assert [(each.failure, each.schedule.catch_up) for each in records] == [(None, True)] * 2

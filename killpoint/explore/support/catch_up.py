@@ -18,14 +18,14 @@ from ...sim.record import Doubt, Record, Severity
 from ...sim.recovery import Suspicion, confirm_suspicions, report_suspicion
 from ...sim.schedule import Schedule
 
-__all__ = ["repeat_with_catch_up"]
+__all__ = ["may_need_time", "repeat_with_catch_up"]
 
 
 def repeat_with_catch_up(record: Record, run: Callable[[Schedule], Record], *, is_long: bool = False) -> Record:
     """Return the run with `catch_up` if more time could change its result, or else `record`.  An excused violation becomes a doubt."""
     if not is_long and not _has_silent_break(record):
         return record
-    if record.schedule.catch_up or not _may_need_time(record):
+    if record.schedule.catch_up or not may_need_time(record):
         return record
     schedule, failure = record.schedule.replace(catch_up=True), record.failure
     with confirm_suspicions():
@@ -55,7 +55,8 @@ def _make_suspicion(record: Record, schedule: Schedule) -> Suspicion:
     return Suspicion(check, f"before the time to catch up, {sign}", schedule, record.logs)
 
 
-def _may_need_time(record: Record) -> bool:
+def may_need_time(record: Record) -> bool:
+    """Return True if time to catch up could change the result of a run."""
     if record.failure is not None:
         return record.may_be_late
     if record.statistics.unreadable:

@@ -111,7 +111,7 @@ def long_runs(ctx: Context) -> Sequence[Action] | None:
 
 def play_long_run(ctx: Context, session: Session, operations: Mapping[str, OperationSpec]) -> None:
     """Play long rounds in a run that has begun already, with calls of these `operations`."""
-    session.allow_catch_up()
+    session.set_catch_up(enabled=True)
     until = session.scenario.run_for or inf
     most_work = _choose_limit(earlier=0)  # a rule does not know how long its search is
     live = LiveRun(session, ctx.contract, MAX_ACTIONS, until, most_work=most_work, cutoff=ctx._kp_start_cutoff(is_long=True))
