@@ -32,7 +32,7 @@ from .allowance import (
 from .availability import find_patience, list_promises
 from .horizon import UNJUDGED
 from .lasting_faults import can_last
-from .promise import find_deadline, measure_longest_outage
+from .promise import find_deadline, list_crashes, measure_longest_outage
 
 __all__ = [
     "UNJUDGED",
@@ -44,6 +44,7 @@ __all__ = [
     "find_patience",
     "grant_allowance",
     "is_allowance_spent",
+    "list_crashes",
     "list_promises",
     "measure_longest_outage",
     "pause_allowance",

@@ -24,7 +24,7 @@ from ..campaign.abandon import RunAbandoned, spare_runs
 from .ordering import load
 from .passes.deletion import delete_after_failure, delete_idle, delete_large_chunks
 from .passes.long_runs import is_long_run
-from .passes.stalls import delete_after_last_success
+from .passes.stalls import delete_after_last_success, keep_crashes_of_one_host
 from .passes.steps import delete_steps, simplify_values, space_steps
 from .passes.strategies import shrink_drawn_arguments
 from .passes.table import (
@@ -178,6 +178,7 @@ class Shrinker(CandidateRunner):
         """Delete the actions after the failure.  Try the large cuts if runs are costly, and large chunks if many are affordable."""
         if is_stall(self.record):
             self._begin_glancing()
+            self.run_pass(keep_crashes_of_one_host)
             self.run_pass(delete_after_last_success)
         elif self.schedule.catch_up and not self._skips_recovery():
             self._begin_glancing()

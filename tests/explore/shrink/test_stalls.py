@@ -5,7 +5,7 @@ import trio
 
 from killpoint import Scenario, faults, operation
 from killpoint.explore.shrink import Shrinker, runner, shrink
-from killpoint.explore.shrink.passes.stalls import delete_after_last_success
+from killpoint.explore.shrink.passes.stalls import delete_after_last_success, keep_crashes_of_one_host
 from killpoint.sim.base.run_options import BRIEF, FULL
 from killpoint.sim.schedule import Call, Inject, Schedule
 from killpoint.sim.session import execute, run
@@ -56,6 +56,21 @@ def test_everything_after_the_last_success_goes_first():
     delete_after_last_success(shrinker)
     assert [action.at for action in shrinker.schedule.actions] == [0.1, 0.2, 0.3, 0.35, 0.4]
     assert shrinker.runs == 2
+
+
+@pytest.mark.medium
+def test_a_stall_after_the_crashes_of_many_hosts_keeps_those_of_the_host_that_causes_it():
+    async def idle(_host):
+        await trio.sleep_forever()
+
+    class Several(Fragile):
+        hosts = {"n1": fragile, "n2": idle, "n3": idle}  # noqa: RUF012  # read only
+
+    kills = [Inject(0.2 + 0.1 * place, faults.Kill(host, duration=0.01)) for place, host in enumerate(["n2", "n3", "n1", "n2"])]
+    shrinker = Shrinker(Several, run(Schedule("it", 1, (Call(0.1, "c1", "ping"), *kills)), Several))
+    keep_crashes_of_one_host(shrinker)
+    assert shrinker.schedule.actions == (Call(0.1, "c1", "ping"), kills[2])
+    assert shrinker.runs == 3
 
 
 @pytest.mark.medium
