@@ -215,9 +215,9 @@ async def database(host):
     ("members", "found"),
     [
         ({}, []),
-        ({"verifiers": ["a"]}, [("warning", "a, and none to b.  A verifier's program also runs on b.")]),
-        ({"spares": {"c": verifier}}, [("warning", "a and b, and none to c.  A verifier's program also runs on c.")]),
-        ({"hosts": {"a": verifier, "db": database}, "verifiers": ["a"]}, [("advice", "a, and none to db.")]),
+        ({"verifiers": ["a"]}, [("warning", "a.  It presents none to b.  A verifier's program also runs on b.")]),
+        ({"spares": {"c": verifier}}, [("warning", "a, b.  It presents none to c.  A verifier's program also runs on c.")]),
+        ({"hosts": {"a": verifier, "db": database}, "verifiers": ["a"]}, [("advice", "a.  It presents none to db.")]),
     ],
 )
 def test_a_search_names_the_hosts_that_get_no_forgery(members, found):
