@@ -288,6 +288,14 @@ def pytest_itemcollected(item: pytest.Item) -> None:
             item.config.stash.setdefault(_TESTS, {})[explored] = None
 
 
+_DEFERRED = {
+    "killpoint.testing.cluster": "killpoint.explore.findings.finding",
+    "killpoint.testing.machines.cases.base_case": "killpoint.testing.machines.cases.case",
+    "killpoint.run": "killpoint.run.views",
+}
+"""The modules that defer an import until a test runs or fails, each with the module that it imports then."""
+
+
 def pytest_collection_finish() -> None:
     """Load the reporting before a test can hide the package.  Stop a session whose tests would lose their options and checks."""
     is_needed = "killpoint.testing" in sys.modules
@@ -298,6 +306,9 @@ def pytest_collection_finish() -> None:
     try:
         for name in ("reports", "masked_reports", "summary", "unchecked_files"):
             _import_part(name)
+        for user, deferred in _DEFERRED.items():
+            if user in sys.modules:
+                import_module(deferred)
     except Exception as error:
         if not is_needed:
             return

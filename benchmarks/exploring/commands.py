@@ -1,4 +1,4 @@
-"""Measure whole `killpoint explore` and `pytest` commands, in this checkout and in others.
+"""Measure whole `killpoint` and `pytest` commands, in this checkout and in others.
 
     python -m benchmarks.exploring.commands [--against CHECKOUT]... [--rounds 3] [--seed N] [--examples N] [CASE ...]
 
@@ -8,6 +8,8 @@
   generate schedules of different lengths, so operations are counted too.
 - pytest: the cost of the same schedules under pytest and under `explore`.  The CPU time of a short run is subtracted from that of a long
   one, which removes startup and calibration.
+- replay-test-file, replay-scenario-file: `replay`, `ask` and a first `load` of the README's failure, which are mostly imports.  The
+  scenario file lacks the line with `machine`, and so imports neither Hypothesis nor pytest.
 
 The checkouts alternate, and the table has the median of the rounds.
 """
@@ -64,6 +66,7 @@ class Measured(Base):
 
 TestMeasured = machine(Measured).TestCase
 """
+LOAD = "import os, sys, killpoint; killpoint.load(sys.argv[1]); os._exit(0)"  # a notebook does not wait for the exit
 
 
 class Round(NamedTuple):
@@ -129,12 +132,34 @@ def measure_pytest(source: str, checkout: Path, examples: int, seed: int = 1) ->
     return Round({"explore, ms per schedule": explored, "pytest, ms per schedule": tested, "pytest / explore": tested / explored})
 
 
+def measure_replay(checkout: Path, examples: int, seed: int = 1, *, has_machine: bool) -> Round:
+    """Find the README's failure with the Killpoint of `checkout`, and replay it in three ways."""
+    source = (ROOT / "examples" / "test_register_invariants.py").read_text(encoding="utf-8")
+    if not has_machine:
+        source = source.replace(" machine,", "").partition("TestRegisterInvariants =")[0]
+    with tempfile.TemporaryDirectory() as folder:
+        Path(folder, "register.py").write_text(source, encoding="utf-8")
+        Path(folder, "first_load.py").write_text(LOAD, encoding="utf-8")
+        run = partial(time_module, folder=folder, checkout=checkout)
+        search = run("killpoint", "explore", "register.py:ReplicatedRegister", f"--examples={examples}", f"--seed={seed}", "--jobs=1")
+        file = next(Path(folder, ".killpoint").glob("*.json"), None)
+        if file is None:
+            sys.exit(f"killpoint of {checkout} found no failure:\n{search.process.stdout}{search.process.stderr}")
+        replay = run("killpoint", "replay", str(file))
+        ask = require_pass(run("killpoint", "ask", str(file), "traffic", "n1", "n3"))
+        load = require_pass(run("first_load", str(file)))
+    figures = {"replay, CPU seconds": replay.cpu, "ask, CPU seconds": ask.cpu, "load, CPU seconds": load.cpu}
+    return Round(figures, "identical" if ", the identical run" in replay.process.stdout else "another run")
+
+
 CASES = {
     "first-result": partial(measure_orders, examples=1),
     "first-bug": partial(measure_orders, examples=100),
     "job-queue": partial(measure_job_queue, examples=30),
     "pytest-one-server": partial(measure_pytest, SERVER, examples=1000 - SHORT),
     "pytest-civictrust": partial(measure_pytest, CIVICTRUST, examples=100 - SHORT),
+    "replay-test-file": partial(measure_replay, examples=100, has_machine=True),
+    "replay-scenario-file": partial(measure_replay, examples=100, has_machine=False),
 }
 
 
@@ -142,7 +167,7 @@ def is_installed(case: str) -> bool:
     """Return True if the packages and the server of a case are installed."""
     if case == "job-queue":
         return can_run(f"{ROOT}/examples/redis_job_queue.py:JobQueue")
-    if case.startswith("pytest"):
+    if case.startswith(("pytest", "replay")):
         return has_packages("pytest")
     return has_packages("fastapi", "sqlalchemy", "uvicorn", "apsw")
 

@@ -32,7 +32,7 @@ from ..sim.session import execute
 from .arguments import INTERRUPTED, VALID
 from .console import print_json, show
 from .interrupt import Interruptible
-from .replay import asks_for_variant
+from .variants import asks_for_variant
 
 __all__ = ["run"]
 

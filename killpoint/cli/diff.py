@@ -9,7 +9,7 @@ from ..run import Run, load
 from ..sim.engines.debugging import ignoring_breakpoints
 from .arguments import UsageError
 from .console import print_json, show, verdict_to_dict
-from .replay import asks_for_variant, load_variant
+from .variants import asks_for_variant, load_variant
 
 __all__ = ["run"]
 

@@ -9,8 +9,10 @@ from __future__ import annotations
 import gc
 from collections.abc import Iterator
 from contextlib import contextmanager
+from importlib import import_module
+from types import ModuleType
 
-__all__ = ["gc_disabled", "gc_frozen"]
+__all__ = ["gc_disabled", "gc_frozen", "import_without_gc"]
 
 
 @contextmanager
@@ -36,3 +38,15 @@ def gc_frozen() -> Iterator[None]:
     finally:
         if freezing:
             gc.unfreeze()
+
+
+def import_without_gc(name: str, package: str | None) -> ModuleType:
+    """Import one of Killpoint's modules without garbage collection, whose passes over new classes and functions would find nothing."""
+    # A run disables the collector, and finds its hosts' objects in the youngest generation.
+    may_age = gc.isenabled() and gc.get_freeze_count() == 0
+    with gc_disabled():
+        module = import_module(name, package)
+        if may_age:
+            gc.freeze()
+            gc.unfreeze()  # all objects are now in the oldest generation, so the next collections skip them too
+    return module
