@@ -15,7 +15,7 @@ from .phrases import escape_unprintable
 if TYPE_CHECKING:
     from importlib.metadata import EntryPoint
 
-__all__ = ["PluginError", "PluginGroup"]
+__all__ = ["PluginError", "PluginGroup", "list_entry_points"]
 
 T = TypeVar("T")
 
@@ -41,7 +41,7 @@ class PluginGroup(Generic[T]):
 
     def names(self) -> list[str]:
         """Return the declared names, sorted, without importing anything."""
-        return list(_scan_entry_points(self._group, tuple(sys.path)))
+        return list(list_entry_points(self._group))
 
     def find(self, name: str) -> T | None:
         """Return the named plugin, or None if no package declares it.
@@ -49,7 +49,7 @@ class PluginGroup(Generic[T]):
         Raises:
             PluginError: It cannot be imported, is unsuitable, or its name is taken.
         """
-        points = _scan_entry_points(self._group, tuple(sys.path)).get(name)
+        points = list_entry_points(self._group).get(name)
         if points is None:
             return None
         point = points[0]
@@ -81,6 +81,11 @@ class PluginGroup(Generic[T]):
                 assert plugin is not None
                 plugins[name] = plugin
         return plugins, errors
+
+
+def list_entry_points(group: str) -> dict[str, list[EntryPoint]]:
+    """Return a group's entry points, sorted by name.  The installed packages are read once for each `sys.path`."""
+    return _scan_entry_points(group, tuple(sys.path))
 
 
 @cache
