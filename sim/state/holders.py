@@ -45,13 +45,15 @@ class Holder:
         path: The expression that selects it, such as `kombu.pools._groups`.
         saved: The copy.
         parent: The object in which it was found, such as an instance, or a function that has it as a default.
+        variables: The names and cells of the free variables in `path`.
     """
 
-    __slots__ = ("owner", "parent", "path", "saved")
+    __slots__ = ("owner", "parent", "path", "saved", "variables")
 
     def __init__(self, owner: Any, path: str) -> None:
         self.owner = owner
         self.parent: object = None
+        self.variables: tuple[tuple[str, CellType], ...] = ()
         self.path = path
         self.saved = self.read()
 

@@ -189,6 +189,7 @@ class StateWatch:
                 for part in self._enter(value, holder.name(key), module):
                     if part.owner is value:
                         part.parent = holder.owner
+                    part.variables += holder.variables
                     yield part, module, depth + 1
 
     def _enter(self, value: Any, path: str, module: str) -> list[Holder]:
@@ -218,11 +219,14 @@ class StateWatch:
 
     def _enter_function(self, function: FunctionType, path: str, module: str) -> list[Holder]:
         """Return the holders of a function's free variables and mutable defaults."""
-        parts: list[tuple[str, object]] = [(path, value) for value in function.__defaults__ or () if type(value) in _MUTABLE]
+        defaults = [value for value in function.__defaults__ or () if type(value) in _MUTABLE]
+        holders = [holder for value in defaults for holder in self._enter(value, path, module)]
         for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
-            if not _holds_definition(cell):
-                parts.append((f"{path}.<{name}>", cell))
-        holders = [holder for name, part in parts for holder in self._enter(part, name, module)]
+            if _holds_definition(cell):
+                continue
+            for holder in self._enter(cell, f"{path}.<{name}>", module):
+                holder.variables = ((name, cell),)
+                holders.append(holder)
         for holder in holders:
             holder.parent = function
         return holders

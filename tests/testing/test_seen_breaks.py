@@ -342,3 +342,23 @@ def test_a_store_in_a_finished_factory_fails_and_the_notes_of_the_running_test_d
     with Cluster(declare(note)) as cluster:
         cluster.call("restock")
     assert noted
+
+
+def test_a_variable_of_the_running_test_excuses_no_other_variable_of_its_name():
+    stored = []
+
+    def keep_in_closure():
+        stored = []
+
+        async def answer(_host, request):
+            stored.append(request)
+            return "ok"
+
+        return answer
+
+    def count_notes():
+        return len(stored)
+
+    with pytest.raises(AssertionError, match=r"shared-state.*<stored>"), Cluster(declare(keep_in_closure())) as cluster:
+        cluster.call("restock")
+    assert count_notes() == 0
