@@ -34,7 +34,7 @@ def list_codes(doubts: Iterable[Doubt]) -> list[str]:
 
 def advise_waiver(doubts: Iterable[Doubt], place: str = "scenario") -> str:
     """Return the sentence that shows how to accept these doubts, or "".  No user intends a suspected failure."""
-    codes = dict.fromkeys(_name_waiver(doubt) for doubt in doubts if doubt.code != "suspected")
+    codes = dict.fromkeys(_name_waiver(doubt) for doubt in doubts if doubt.can_waive and doubt.code != "suspected")
     line = json.dumps(list(codes))
     if place == "marker":
         return f"If this is intended, give the marker `waive={line}`." if codes else ""

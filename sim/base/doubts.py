@@ -73,6 +73,7 @@ class Doubt(msgspec.Struct, frozen=True, omit_defaults=True):
         remedy: What to do about it.
         subject: The property, host or call that distinguishes this doubt from others with its code.
         replay: The command that replays the first run behind the doubt, if that run is saved.
+        can_waive: False if no run has reached its end, because no waiver can make that a pass.
     """
 
     code: str
@@ -81,6 +82,7 @@ class Doubt(msgspec.Struct, frozen=True, omit_defaults=True):
     remedy: str
     subject: str = ""
     replay: str = ""
+    can_waive: bool = True
 
     @property
     def kind(self) -> str:
@@ -100,7 +102,7 @@ class Doubt(msgspec.Struct, frozen=True, omit_defaults=True):
 
     def is_waived(self, waive: Container[str]) -> bool:
         """Return True if `waive` has its code, alone or with its subject, as in `fault-ineffective:clock-jump`."""
-        return self.code in waive or f"{self.code}:{self.subject}" in waive
+        return self.can_waive and (self.code in waive or f"{self.code}:{self.subject}" in waive)
 
     def prevents_pass(self, *, strict: bool) -> bool:
         """Return True if a search with this doubt must not pass."""

@@ -64,7 +64,7 @@ def find_doubts(counts: Counts) -> list[Doubt]:
     """Return the doubts, waived or not, gravest first.  `decide` adds those about checks that were never judged."""
     if not counts.schedules:
         return [
-            Doubt("few-schedules", Severity.UNKNOWN, "No schedule was run to its end.", "Give the search more time."),
+            Doubt("few-schedules", Severity.UNKNOWN, "No schedule was run to its end.", "Give the search more time.", can_waive=False),
             *counts.given_doubts,
         ]
     doubts = [
@@ -331,7 +331,7 @@ def _check_verdicts(counts: Counts, *, is_void: bool = False) -> Iterator[Doubt]
         if name == NO_REFUSAL:
             yield Doubt("failed-after-refusal", Severity.UNKNOWN, message, "Replace the call, or catch and tolerate it.")
         elif is_void:
-            yield Doubt("never-decided", Severity.UNKNOWN, message, "Remove the cause: no run has reached its end.", name)
+            yield Doubt("never-decided", Severity.UNKNOWN, message, "Remove the cause: no run has reached its end.", name, can_waive=False)
         elif name == THREAD_YIELDS:  # the loop may be endless, and then a pass would hide it
             yield Doubt("never-decided", Severity.UNKNOWN, message, "Otherwise make it end.", name)
         elif name in counts.judged and undecided >= FEW and not verdicts.get("valid"):

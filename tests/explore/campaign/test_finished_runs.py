@@ -176,8 +176,9 @@ class Healthy(Tires):
 @pytest.mark.parametrize("waive", [(), ("undecided", "never-decided", "few-schedules")])
 def test_a_machine_whose_runs_were_all_given_up_does_not_pass(monkeypatch, waive):
     give_runs_up(monkeypatch, lambda: True)
-    with pytest.raises(AssertionError, match=r"unknown \[never-decided\].*no run has reached its end"):
+    with pytest.raises(AssertionError, match=r"unknown \[never-decided\].*no run has reached its end") as caught:
         run_test(machine(type("Waiving", (Healthy,), {"waive": waive})))
+    assert '"never-decided' not in str(caught.value), "a waiver that has no effect is not offered"
 
 
 def test_a_machine_that_only_replays_is_skipped_if_every_run_is_given_up(monkeypatch):
