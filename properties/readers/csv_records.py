@@ -33,12 +33,15 @@ from typing import BinaryIO, NamedTuple
 import msgspec
 
 from ..history import History
+from .csv_blocks import are_plain_columns, parse_block
 from .edn import parse_values
 from .errors import ReadError
 from .events import USUAL
 from .field_roles import TIMES, role_of
 from .intervals import are_spans, read_spans
-from .json_records import read_records
+from .json_records import BLOCK, read_records
+from .records import Recording
+from .rows import NO_ROWS, Rows
 
 __all__ = ["CsvHeader", "find_header", "read_table"]
 
@@ -114,6 +117,14 @@ class CsvTable:
         self._header = header
         self._path = path
         self._line = 1
+        self._parsers = {name: _make_parser(name) for name in header.names if name}
+        self._block: list[str] = []
+        self._position = 0
+        """The index of the next line in `_block`."""
+        self._taken = 0
+        """The number of lines that have been taken from all blocks."""
+        self._plain: Rows | None = None
+        """The columns of `_block`, or None until it is parsed."""
         self._rows = self._read_row()
         self.first = [*islice(self._rows, 1)]
 
@@ -129,13 +140,29 @@ class CsvTable:
         """Return a `ReadError` located at the last row read."""
         return ReadError(what, self._path, self._line)
 
+    def add_plain_rows(self, recording: Recording) -> None:
+        """Add the plain rows that follow the last row read, up to the end of their block.  The iterator then skips them."""
+        if self._plain is None:
+            self._block, self._position = self._block[self._position :], 0
+            self._plain = NO_ROWS
+            if all(_find_line_problem(line) is None for line in self._block):
+                self._plain = parse_block(self._block, self._header.separator, self._header.names, self._parsers)
+        start = self._position
+        stop = self._plain.end_of_plain_rows(start)
+        if stop <= start:
+            return
+        self._position = recording.extend(self._plain, start, stop)
+        self._taken += self._position - start
+        if self._position < stop:
+            self._plain = NO_ROWS  # the bulk path stopped early, so continue row by row
+
     def _read_row(self) -> Iterator[dict[str, object]]:
         above, separator, names = self._header
-        parsers = [_make_parser(name) for name in names if name]
         named = [name for name in names if name]
+        parsers = [self._parsers[name] for name in named]
         rows = csv.reader(self._read_lines(), delimiter=separator, skipinitialspace=True, strict=True)
         while True:
-            begun = rows.line_num + 1
+            begun = self._taken + 1
             self._source.clear()
             try:
                 cells = next(rows, None)
@@ -168,16 +195,29 @@ class CsvTable:
             raise self.error(f"{problem}: if the row is whole, end it with a line break")
 
     def _read_lines(self) -> Iterator[str]:
-        number = 0
-        while line := self._file.readline(LONGEST_LINE):
-            number += 1
-            if len(line) == LONGEST_LINE:
-                raise ReadError(f"the line is longer than {LONGEST_LINE} characters", self._path, number)
-            if not line.isascii() and UNDECODED.search(line):
-                raise ReadError("this is not UTF-8 text", self._path, number)
+        while self._position < len(self._block) or self._read_block():
+            line = self._block[self._position]
+            self._position += 1
+            self._taken += 1
+            if problem := _find_line_problem(line):
+                raise ReadError(problem, self._path, self._taken)
             self._source.append(line)
             # Blank out the lines above the header, because they may have unbalanced quotes.
-            yield line if number > self._header.line else "\n"
+            yield line if self._taken > self._header.line else "\n"
+
+    def _read_block(self) -> bool:
+        """Read the next lines.  Return False at the end of the file."""
+        text = self._file.read(BLOCK) + self._file.readline(LONGEST_LINE)
+        self._block, self._position, self._plain = io.StringIO(text, newline="").readlines(), 0, None
+        return bool(text)
+
+
+def _find_line_problem(line: str) -> str | None:
+    if len(line) >= LONGEST_LINE:
+        return f"the line is longer than {LONGEST_LINE} characters"
+    if not line.isascii() and UNDECODED.search(line):
+        return "this is not UTF-8 text"
+    return None
 
 
 def _is_quoted(cell: str, source: str) -> bool:
@@ -213,7 +253,9 @@ def read_table(
     ignored = [name.lower() if name not in header.names and name.lower() in USUAL else name for name in ignored]
     if are_spans(table.first):
         return read_spans(table, path, ignored=ignored, halt=halt)
-    return read_records(table, table.first, path, gaps=gaps, ignored=ignored, halt=halt)
+    is_plain = are_plain_columns(header.names) and set(ignored).isdisjoint(header.names)
+    add_following = table.add_plain_rows if is_plain else None
+    return read_records(table, table.first, path, gaps=gaps, ignored=ignored, halt=halt, add_following=add_following)
 
 
 def _parse_decimal_time(name: str, cell: str) -> float | None:

@@ -33,7 +33,7 @@ from .jsonl import DEEPEST
 from .records import NEMESIS, NO_OPERATION, OWN, Recording
 from .rows import MISSING, NO_ROWS, PlainValue, Rows
 
-__all__ = ["JSON_BEGINS", "RecordSource", "ends_in_first_record", "read_json", "read_records"]
+__all__ = ["BLOCK", "JSON_BEGINS", "KINDS", "RecordSource", "ends_in_first_record", "read_json", "read_records"]
 
 JSON_BEGINS = re.compile(rb'\s*(?:\[\s*)?\{\s*"')
 
@@ -78,9 +78,18 @@ def read_json(
 
 
 def read_records(
-    records: RecordSource, first: Sequence[dict[str, object]], path: str, *, gaps: bool, ignored: Collection[str], halt: int | None
+    records: RecordSource,
+    first: Sequence[dict[str, object]],
+    path: str,
+    *,
+    gaps: bool,
+    ignored: Collection[str],
+    halt: int | None,
+    add_following: Callable[[Recording], None] | None = None,
 ) -> History:
     """Read a history from event records.  `first` holds the first few, which are searched for misnamed fields.
+
+    `add_following` is called after each record, and may add the next ones in bulk.
 
     Raises:
         ReadError: A record is not an operation, or is inconsistent with earlier ones.
@@ -95,6 +104,8 @@ def read_records(
             inner = _find_wrapper_field(element)
             what = f"this is not an operation; if the field {inner} lists them, save only that list" if inner else str(wrong)
             raise records.error(what) from None
+        if add_following is not None:
+            add_following(recording)
     return _finish_history(recording, strangers, first, path)
 
 
