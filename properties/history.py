@@ -57,7 +57,7 @@ __all__ = [
     "call_text",
     "clients_of",
     "equal_with_types",
-    "is_refusal",
+    "is_rejection",
     "is_revocation",
     "normalize_event",
 ]
@@ -474,7 +474,7 @@ def operation_of(invoke: Invoke, complete: Complete | None) -> Operation:
     return Operation(number, process, function, argument, outcome, result, error, invoke.index, completed, invoke.time, complete.time)
 
 
-def is_refusal(ending: Complete | Operation) -> bool:
+def is_rejection(ending: Complete | Operation) -> bool:
     """Return True if a simulated or real call ended with an exception of its `raises`, whose name is then its result."""
     return ending.outcome is FAIL and ending.error is not None and ending.result == ending.error.partition(":")[0]
 

@@ -159,7 +159,7 @@ def add_ignored_data_hint(verdict: Verdict, specification: Specification, operat
 def _add_mutex_hint(verdict: Verdict, operations: Sequence[Operation]) -> Verdict:
     results = [one.result for one in operations if one.function == "acquire" and one.ok]
     if any(type(result) is int and result == 0 for result in results):
-        return append_hint(verdict, "an acquire returned 0; if that means it was refused, record it as `fail`")
+        return append_hint(verdict, "an acquire returned 0; if that means it was rejected, record it as `fail`")
     names = list(dict.fromkeys(one.argument for one in operations if one.argument is not None))
     if len(names) > 1:
         both = f"{render(names[0])} and {render(names[1])}"

@@ -16,7 +16,7 @@ from ..properties.history import Value
 from ..properties.isolation import LEVELS, WORKLOADS, Isolation
 from ..properties.isolation.levels import SYNONYMS
 from ..properties.linearizability.checker import Linearizable
-from ..properties.linearizability.plain_refusals import read_fault_errors
+from ..properties.linearizability.plain_rejections import read_fault_errors
 from ..properties.models.plain.model import PlainModel
 from ..properties.models.user_model import guard_specification
 from ..properties.registry import Checker, all_checkers, find_checker

@@ -7,7 +7,7 @@ from functools import partial
 
 import trio
 
-from ..properties.history import Complete, Invoke, Outcome, Value, is_refusal
+from ..properties.history import Complete, Invoke, Outcome, Value, is_rejection
 from ..properties.values import CopyError
 from ..sim.base.frames import defined_at
 from ..sim.http.client import HttpCalls, Login
@@ -123,7 +123,7 @@ class ClientRunner:
         complete = Complete(0, 0.0, self._process, invoke.operation, outcome, result, error)
         detail = {"process": self._process, "operation": invoke.operation, "outcome": str(outcome), "result": result, "error": error}
         self._diary.write(self._now(), "complete", self.client.name, detail, cause, complete)
-        self.outcome = Outcome.OK if is_refusal(complete) else outcome
+        self.outcome = Outcome.OK if is_rejection(complete) else outcome
         if outcome is Outcome.OK:
             self._results.add(spec.name, action.arguments, result)
         if outcome is Outcome.INFO:

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import ClassVar
 
-from ..history import Complete, Event, HistoryError, Incident, Invoke, Operation, Outcome, Value, call_text, is_refusal, operation_of
+from ..history import Complete, Event, HistoryError, Incident, Invoke, Operation, Outcome, Value, call_text, is_rejection, operation_of
 from ..judged import Judged, Need
 from ..values.nan import NAN_ADVICE, contains_nan
 from ..verdict import Evidence, Monitor, Status, Verdict, flatten_items
@@ -258,7 +258,7 @@ class _ProgressMonitor:
         self._operations = Pairing()
         self._calm: int | None = None
         self._count = 0
-        self._refused = 0
+        self._excused = 0
         self._was_called = False
         self._exempting_fault = ""
         self._fault_context = FaultContext()
@@ -276,10 +276,10 @@ class _ProgressMonitor:
         if self._exempting_fault:
             return None
         self._count += 1
-        if is_refusal(operation):
+        if is_rejection(operation):
             return None
         if operation.ok or (self._property.may_fail and operation.outcome is Outcome.FAIL):
-            self._refused += not operation.ok
+            self._excused += not operation.ok
             return None
         return self._invalid_verdict(operation, event.index)
 
@@ -314,8 +314,8 @@ class _ProgressMonitor:
             what = "nothing" if functions is None else f"no {' or '.join(sorted(functions))}"
             return Verdict(self._property.name, Status.VALID, f"{what} was invoked in the recovery phase")
         which = "" if functions is None else f" ({', '.join(sorted(functions))})"
-        refused = f", except {self._refused} that failed, which may_fail allows" if self._refused else ""
-        reason = f"all {self._count} operations{which} invoked in the recovery phase succeeded{refused}"
+        excused = f", except {self._excused} that failed, which may_fail allows" if self._excused else ""
+        reason = f"all {self._count} operations{which} invoked in the recovery phase succeeded{excused}"
         return Verdict(self._property.name, Status.VALID, reason)
 
     def count_judged(self) -> Judged:

@@ -12,11 +12,11 @@ from typing import NamedTuple
 
 from .._support.time_format import Places, format_intervals
 from ..evidence_rows import type_line
-from ..history import Operation, Outcome, call_text, is_refusal, render
+from ..history import Operation, Outcome, call_text, is_rejection, render
 from ..models.counter import Counter
 from ..models.queues import Container, FifoQueue, PriorityQueue, Stack
 from ..models.unordered_queue import UnorderedQueue
-from ..refusals import REJECTED
+from ..rejections import REJECTED
 from ..specification import Impossible, Refusal, Specification, SpecificationError, call_of, unknown_of
 from .search import PartialLinearization
 from .specialized.register import INVOKED_LATER, NEVER_WRITTEN
@@ -130,8 +130,8 @@ def _has_result(operation: Operation) -> bool:
 
 
 def _format_reason(stuck: Operation, result_filter: _ResultFilter) -> str:
-    if is_refusal(stuck):
-        return f"{_with_article(stuck.function)} was refused with {stuck.result}, and no order of the operations explains it"
+    if is_rejection(stuck):
+        return f"{_with_article(stuck.function)} was rejected with {stuck.result}, and no order of the operations explains it"
     if stuck.error == REJECTED:
         return f"{_with_article(stuck.function)} was rejected ({render(stuck.result)}), and no order of the operations explains it"
     if stuck.outcome is Outcome.FAIL:
@@ -247,7 +247,7 @@ def _format_locations(operations: Sequence[Operation], places: Places | None) ->
 
 
 def _format_outcome(operation: Operation, result_filter: _ResultFilter) -> str:
-    if is_refusal(operation):
+    if is_rejection(operation):
         return f"raises {operation.result}"
     if operation.error == REJECTED:
         return f"-> {render(operation.result)}"

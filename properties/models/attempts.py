@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ..history import FAIL, OK, Operation
-from ..refusals import ATTEMPTS, REJECTED, refused, reject_if_false
+from ..rejections import ATTEMPTS, REJECTED, reject_if_false, rejected
 from ..specification import Call, Refusal, Specification, State
 from .independent import Independent
 
@@ -56,4 +56,4 @@ def mark_all_rejections(specification: Specification, operations: Sequence[Opera
         SpecificationError: The results do not show whether some cas was rejected.
     """
     model = find_attempt_model(specification)
-    return operations if model is None else refused(operations, returns=getattr(model, "cas_returns", ""))
+    return operations if model is None else rejected(operations, returns=getattr(model, "cas_returns", ""))

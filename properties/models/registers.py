@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from ..history import FAIL, INFO, OK, Operation, Outcome, Value, render
-from ..refusals import RETURNS
+from ..rejections import RETURNS
 from ..specification import ArgumentError, Call, Refusal, Specification, SpecificationError, State, UnknownFunctionError
 from .attempts import AttemptModel
 

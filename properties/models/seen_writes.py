@@ -1,6 +1,6 @@
 """Decide whether any transaction has read the write of another.
 
-Reads and writes share the operation `txn`, so its outcomes do not show that a write ever took effect.  A store that refuses or forgets all
+Reads and writes share the operation `txn`, so its outcomes do not show that a write ever took effect.  A store that rejects or forgets all
 writes satisfies every isolation level with its empty reads.  So does an operation that returns its argument without filling in the reads.
 """
 

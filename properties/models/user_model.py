@@ -273,7 +273,7 @@ def _format_call(call: Call) -> str:
 
 
 def _format_result(following: State | Refusal) -> str:
-    return f"a refusal ({following})" if isinstance(following, Refusal) else render(following)
+    return f"a Refusal ({following})" if isinstance(following, Refusal) else render(following)
 
 
 def _user_location(error: BaseException) -> str:

@@ -5,7 +5,7 @@ operations, such as taking a lock, really have no values.  So the first records 
 no `ok` record, or no call of a query function has a value.  A missing process or function is handled similarly.
 
 In JSON and CSV, every other unknown field is an error too, unless its name marks it as metadata or the user ignores it.  It could be a
-lock's name, a condition, a token or a refusal.  Jepsen's EDN has many extra fields, so there only the fields known to matter are errors.
+lock's name, a condition, a token or a rejection.  Jepsen's EDN has many extra fields, so there only the fields known to matter are errors.
 """
 
 from __future__ import annotations
@@ -96,7 +96,7 @@ AFFIRMING = frozenset(
         "finished", "found", "granted", "ok", "result", "success", "successful", "succeeded", "swapped", "valid",
     }
 )  # fmt: skip
-"""Flags that add nothing when they are true on an `ok` record.  Any other true flag could mean that the operation was refused."""
+"""Flags that add nothing when they are true on an `ok` record.  Any other true flag could mean that the operation was rejected."""
 
 OBJECTS = frozenset({"lock", "lockid", "lockname", "mutex", "mutexid", "object", "objectid", "queue", "queuename", "register", "resource"})
 """EDN fields that name an operation's object.  They matter if they have more than one value."""
@@ -246,7 +246,7 @@ class UnknownEdnFields(UnknownFields):
             name = next(iter(self.found))
             what = f"has several values, so it may name the operation's object: rename it to {roles} if it does"
             if normalize_field_name(name) not in OBJECTS:
-                what = "suggests that an ok operation was refused or timed out: set its type to fail or info"
+                what = "suggests that an ok operation was rejected or timed out: set its type to fail or info"
             raise ReadError(f"the field {name} {what}, or leave it out with --ignore {','.join(self.found)}", path)
 
 

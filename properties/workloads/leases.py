@@ -13,7 +13,7 @@ certain violations:
 
 An `acquire`, `renew` or `write` of unknown outcome proves nothing.  A `release` of unknown outcome may end any later lease of its client,
 and a `release` concurrent with an `acquire` may end that grant.  Such leases do not count as held.  Failed operations are ignored.  So
-are those that return false, because a correct server may refuse a free lease, as it does after a restart.
+are those that return false, because a correct server may reject a free lease, as it does after a restart.
 
 For locks with tokens but no expiry, use `FencedMutex`.
 """
@@ -35,7 +35,7 @@ from ..batch_monitor import BatchMonitor
 from ..history import OK, Operation, Value, clients_of, render
 from ..judged import Need, list_attempted_need
 from ..models.revealing import RevealingOperations
-from ..refusals import refused
+from ..rejections import rejected
 from ..specification import SpecificationError
 from ..verdict import Monitor, Verdict
 from .findings import Findings, count_noun, describe_completion
@@ -102,7 +102,7 @@ class Lease(Workload):
 
     def _kp_list_contention_need(self, operations: Sequence[Operation]) -> list[Need]:
         """Return the need that a call competes with a lease, because only then can two overlap.  A test of fencing needs no such call."""
-        operations = refused(operations, self.functions)
+        operations = rejected(operations, self.functions)
         is_met = any(one.function == "write" and one.outcome is OK for one in operations)
         requests = [one for one in operations if one.function in ("acquire", "renew") and one.completed_at is not None]
         held_until = -inf
@@ -127,7 +127,7 @@ class Lease(Workload):
             SpecificationError: A lease operation is malformed.
         """
         given = sorted(operations, key=attrgetter("invoked"))
-        chosen = refused([one for one in given if one.function in self.functions], self.functions)
+        chosen = rejected([one for one in given if one.function in self.functions], self.functions)
         if not chosen:
             return super().judge(())
         with gc_disabled():
@@ -170,12 +170,12 @@ class Lease(Workload):
             why = "how long it lasts (set duration for all grants)" if timed else "when, as the history has no times"
             if not tokens:
                 return self._kp_unknown_verdict(f"none of {count_noun(grants, 'grant')} says {why}, and none has a token")
-            return self._kp_unknown_verdict(f"tokens rise and old ones are refused, but none of {count_noun(grants, 'grant')} says {why}")
+            return self._kp_unknown_verdict(f"tokens rise and old ones are rejected, but none of {count_noun(grants, 'grant')} says {why}")
         has_writes = any(one.function == "write" and one.outcome is OK for one in operations)
         if tokens and has_writes and not any(lease.written for lease in leases.values()):
             return self._kp_unknown_verdict('no write has a token, so fencing was not checked: let write return (("token", token),)')
         some = f" ({endless} of them without an end, which were not compared)" if endless else ""
-        rising = "; tokens rise and old ones are refused" if tokens else ""
+        rising = "; tokens rise and old ones are rejected" if tokens else ""
         return self._kp_valid_verdict(f"{count_noun(grants, 'grant')}, no two known to overlap{some}{rising}")
 
     def _kp_parse_call(self, one: Operation, process: str) -> _LeaseCall:

@@ -15,7 +15,7 @@ from typing import ClassVar
 from ..batch_monitor import BatchMonitor
 from ..history import OK, Operation, Outcome
 from ..judged import Judged, Need
-from ..refusals import refused
+from ..rejections import rejected
 from ..specification import SpecificationError
 from ..verdict import Monitor, Verdict
 from .findings import Findings, count_noun
@@ -61,9 +61,9 @@ class Stats(Workload):
         counts: dict[str, dict[Outcome, int]] = {}
         first: dict[str, Operation] = {}
         try:
-            operations = refused(operations)
+            operations = rejected(operations)
         except SpecificationError:  # the results are ambiguous, so keep those operations as ok
-            operations = refused(operations, returns="nothing")
+            operations = rejected(operations, returns="nothing")
         for one in operations:
             first.setdefault(one.function, one)
             by_end = counts.setdefault(one.function, dict.fromkeys(Outcome, 0))

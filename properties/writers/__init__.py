@@ -12,7 +12,7 @@ from pathlib import Path
 from .._support.unmasked_files import write_unmasked
 from ..history import History, HistoryError
 from ..readers.jsonl import encode_history
-from ..refusals import doubt_about, with_refusals
+from ..rejections import doubt_about, with_rejections
 from .export import Export, ExportError, escape_controls
 from .jepsen import export_edn, export_json
 from .porcupine import export_porcupine
@@ -53,9 +53,9 @@ def export(history: History, form: str) -> Export:
         raise ExportError(f"there is no format {form!r}: choose one of {', '.join(FORMATS)}")
     if form == "jsonl":
         return _export_jsonl(history)
-    told, refusals = with_refusals(history)
+    told, rejections = with_rejections(history)
     exported = FORMATS[form][0](told)
-    notes = [f"attempts that returned false are failures there ({refusals})"] if refusals else []
+    notes = [f"attempts that returned false are failures there ({rejections})"] if rejections else []
     if doubt := doubt_about(history.operations):
         notes.append(f"{doubt}; there it ended ok")
     return exported._replace(notes=(*exported.notes, *notes))

@@ -76,9 +76,9 @@ def _find_login_page(response: httpx.Response, origin: httpx.URL, targets: list[
     """Return the first of the redirects' targets that looks like a login page, or None."""
     pages = [target for target in targets if target.path.rstrip("/") != origin.path.rstrip("/")]
     # A receipt can link back too.  After a 303, which reports a processed write, the page must also ask for something.
-    may_be_refusal = find_answer(response).status_code != HTTPStatus.SEE_OTHER or b"<form" in response.content.lower()
+    may_be_rejection = find_answer(response).status_code != HTTPStatus.SEE_OTHER or b"<form" in response.content.lower()
     for page in pages:
-        if _LOGIN_PATH.search(page.path) or (may_be_refusal and _leads_back(page, origin.path)):
+        if _LOGIN_PATH.search(page.path) or (may_be_rejection and _leads_back(page, origin.path)):
             return page
     if targets[-1] in pages and len(_PASSWORD_FIELD.findall(response.content)) == 1:  # a form that changes a password has several
         return targets[-1]

@@ -73,8 +73,8 @@ class EventLog:
         self.trace: list[TraceEvent] | None = [] if trace else None
         self.probe_trace: list[TraceEvent] | None = None
         self.history: list[Event] = []
-        self.refusals: dict[int, Exception] | None = None
-        """Copies of the exceptions that refused calls have raised, by the calls' ids, if a `Cluster` needs them."""
+        self.rejections: dict[int, Exception] | None = None
+        """Copies of the exceptions that rejected calls have raised, by the calls' ids, if a `Cluster` needs them."""
         self.logs: list[LogLine] = []
         self.written = b""
         """The data of the latest operation on a simulated disk, for observers."""
@@ -108,10 +108,10 @@ class EventLog:
         self.looks: Counter[int] = Counter()
         """For each monitor's position, how many samples of the check timeout found that monitor running."""
 
-    def keep_refusals(self) -> None:
-        """Fill `refusals` from now on."""
-        if self.refusals is None:
-            self.refusals = {}
+    def keep_rejections(self) -> None:
+        """Fill `rejections` from now on."""
+        if self.rejections is None:
+            self.rejections = {}
 
     @property
     def work(self) -> int:

@@ -261,17 +261,17 @@ class _Check:
         return Counter(result.probe.operation for result in self._results if result.outcome is OK)
 
     def _list_unserved(self) -> list[str]:
-        """Return the operations that have not succeeded in this round.  A system that accepts writes may refuse other calls."""
+        """Return the operations that have not succeeded in this round.  A system that accepts writes may fail other calls."""
         served = set(self._count_successes())
         operations = self._caller.operations
         # Only a write shows a working quorum, because a single host can serve reads.
         if self._prop.functions is None and any(each.is_success and _is_write(operations[each.probe.operation]) for each in self._results):
-            refused = {result.probe.operation for result in self._results if result.outcome is FAIL}
-            served.update(filter(self._may_be_refused, refused))
+            failed = {result.probe.operation for result in self._results if result.outcome is FAIL}
+            served.update(filter(self._may_fail, failed))
         return [name for name in self._demanded if name not in served]
 
-    def _may_be_refused(self, name: str) -> bool:
-        """Return True if an argument may explain a refusal, or the operation has never succeeded."""
+    def _may_fail(self, name: str) -> bool:
+        """Return True if an argument may explain a failed call, or the operation has never succeeded."""
         sources = self._caller.operations[name].arguments.values()
         return name not in self._probes.latest_ok or any(each is not any_key and not isinstance(each, Unique) for each in sources)
 

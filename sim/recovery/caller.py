@@ -8,7 +8,7 @@ from functools import cached_property, partial
 from math import ceil, inf
 from typing import NamedTuple
 
-from ...properties.history import FAIL, INFO, OK, Complete, Event, Invoke, Outcome, Value, is_refusal, render
+from ...properties.history import FAIL, INFO, OK, Complete, Event, Invoke, Outcome, Value, is_rejection, render
 from ...properties.values.parts import identify
 from ..base.error_replies import ErrorReply
 from ..base.run_options import FULL, RunOptions
@@ -85,7 +85,7 @@ class Result(NamedTuple):
 
     @property
     def is_answered(self) -> bool:
-        """True for `ok`, and for a refusal by a host or by the operation itself.  A connection that is refused is not an answer."""
+        """True for `ok`, and for a call that a host or the operation itself has failed.  A connection that is refused is not an answer."""
         if self.outcome is FAIL:
             return self.has_reply or self.is_instant
         return self.outcome is OK
@@ -168,7 +168,7 @@ class Caller:
                 del self._open[client]
                 reply = self.clients.error_replies.get(end.operation)
                 stack = self._stacks.pop(end.operation, ())
-                outcome = OK if is_refusal(end) else end.outcome  # a declared refusal is as good an answer
+                outcome = OK if is_rejection(end) else end.outcome  # a rejection is as good an answer
                 results.append(Result(probe, outcome, end.error or "", state.has_reply, end.time == began, end, reply, stack))
         return results
 

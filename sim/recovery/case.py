@@ -160,8 +160,8 @@ def open_case(caller: Caller, record: Record, terms: Terms, replay: _Replay, *, 
     """Return the case of a run that has just ended.  The arguments are attributes of `Case`."""
     world, clients = caller.world, caller.clients
     probes = Probes(caller.operations, record.history.operations)
-    rounds = Rounds(probes, world.clients, terms.began, clients.refused)
+    rounds = Rounds(probes, world.clients, terms.began, clients.failed_by_host)
     if clients.are_under_test and is_disturbed:
-        rounds.add_each_client(clients.refused)
+        rounds.add_each_client(clients.failed_by_host)
     client_hosts = {name: state.machine.name for name, state in clients.states.items()}
     return Case(caller, record, terms, replay, probes, rounds, client_hosts, tuple(world.system), bool(find_damaged(world)))

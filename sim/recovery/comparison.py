@@ -26,11 +26,11 @@ class Comparison:
     Attributes:
         faulty: The table of the faulty run.
         control: The table of the control run.
-        expected: The operations and calls that should not be refused for ever.
+        expected: The operations and calls that should not fail for ever.
         recovered: The calls that got an answer in the faulty run.
         answered: The calls that got an answer in the control run.
         unanswered: The calls that got none there.  A call can be in both sets.
-        refused: The calls that went wrong there, and the operations that never succeeded in one of its long rounds.
+        unsuccessful: The calls that went wrong there, and the operations that never succeeded in one of its long rounds.
         errors: The operations and their errors there, without numbers and ids.
         is_dead: Whether no host reported success in one of its long rounds.
     """
@@ -41,13 +41,13 @@ class Comparison:
     recovered: frozenset[_Call]
     answered: frozenset[_Call]
     unanswered: frozenset[_Call]
-    refused: frozenset[Subject]
+    unsuccessful: frozenset[Subject]
     errors: frozenset[tuple[str, str]]
     is_dead: bool
 
     def list_unexcused(self, faulty: Round) -> list[Result]:
         """Return the results that keep a round of the faulty run from being whole."""
-        # If nothing succeeds, even a refusal is part of the stall, as with "no leader".
+        # If nothing succeeds, even a failed call is part of the stall, as with "no leader".
         if faulty.is_dead and not self.is_dead:
             return [result for result in faulty.results if result.error]
         # If a call is answered only sometimes, its operation depends on chance or on other calls.  One answer is then enough.
@@ -71,7 +71,7 @@ class Comparison:
 
     def list_stuck(self) -> list[Result]:
         """Return the latest results of the expected calls that succeed only in the control run."""
-        return self.faulty.last.select(self.expected - self.refused - self.faulty.succeeded)
+        return self.faulty.last.select(self.expected - self.unsuccessful - self.faulty.succeeded)
 
     def list_never_answered(self) -> list[Result]:
         """Return the latest results of the calls that got no answer in any round of the faulty run."""
@@ -118,19 +118,19 @@ class Comparison:
 
 
 def compare(faulty: Table, control: Table = NO_ANSWERS, expected: Iterable[Subject] = (), *, after_theft: bool = False) -> Comparison:
-    """Compare two tables.  `after_theft` excuses all refusals but those of a whole operation, because a revocation is meant to cause them."""
+    """Compare two tables.  `after_theft` excuses failed calls, which a revocation should cause, unless a whole operation fails."""
     expected = frozenset(expected)
     # The calls of a stopped run all fail, and would excuse anything.
     complete = Table(tuple(each for each in control.rounds if each.is_complete))
     results = list(complete.list_results())
     failed = [result for result in results if result.outcome is not OK]
-    refused: set[Subject] = {result.probe.identity for result in failed}
-    refused.update((result.probe.operation, result.probe.client) for result in failed)
+    unsuccessful: set[Subject] = {result.probe.identity for result in failed}
+    unsuccessful.update((result.probe.operation, result.probe.client) for result in failed)
     long_rounds = [each for each in complete.rounds if each.size is Size.LONG]  # a short one can lack successes by chance
     for each in long_rounds:
-        refused |= {result.probe.operation for result in each.results} - each.succeeded
+        unsuccessful |= {result.probe.operation for result in each.results} - each.succeeded
     if after_theft:
-        refused.update(subject for subject in expected if not isinstance(subject, str))
+        unsuccessful.update(subject for subject in expected if not isinstance(subject, str))
     return Comparison(
         faulty,
         control,
@@ -138,7 +138,7 @@ def compare(faulty: Table, control: Table = NO_ANSWERS, expected: Iterable[Subje
         recovered=frozenset(result.probe.identity for result in faulty.list_results() if result.is_answered),
         answered=frozenset(result.probe.identity for result in results if result.is_answered),
         unanswered=frozenset(result.probe.identity for result in results if not result.is_answered),
-        refused=frozenset(refused),
+        unsuccessful=frozenset(unsuccessful),
         errors=frozenset(map(_generalize_error, failed)),
         is_dead=after_theft or any(each.is_dead for each in long_rounds),
     )

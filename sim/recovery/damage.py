@@ -6,7 +6,7 @@ But no other run can show that it survives this kind of fault, and an `fsync` th
 | after the faults | all data is readable | data may be lost |
 | --- | --- | --- |
 | calls are answered | held | held |
-| a host stops or refuses | excused, a warning if no run recovers | excused |
+| a host stops, or fails the calls | excused, a warning if no run recovers | excused |
 | running hosts stay silent | `unknown` | excused, a warning if no run recovers |
 """
 
@@ -46,7 +46,7 @@ def probe_damaged(caller: Caller, record: Record, began: float, confirm: Callabl
         confirm: Repeats the run with the whole check `NoHang`, as if recovery were owed.
     """
     world = caller.world
-    rounds = Rounds(Probes(caller.operations, record.history.operations), world.clients, began, caller.clients.refused)
+    rounds = Rounds(Probes(caller.operations, record.history.operations), world.clients, began, caller.clients.failed_by_host)
     with caller.detach():
         first = probe(caller, rounds, paces.ordinary([0.0])).last
     unanswered = [result for result in first.results if not result.is_answered]
@@ -65,7 +65,7 @@ def probe_damaged(caller: Caller, record: Record, began: float, confirm: Callabl
         return finding
     if isinstance(finding, Verdict) and is_silent and not may_lack_data:
         message = f"After fsync-error, {finding.reason}, although the hosts were running and had all their data."
-        return Doubt("no-recovery", Severity.UNKNOWN, message, "Let the host recover, exit, or refuse such calls.")
+        return Doubt("no-recovery", Severity.UNKNOWN, message, "Let the host recover, exit, or answer such calls with an error.")
     return excuse(_STALL, _REMEDY)
 
 

@@ -159,7 +159,7 @@ def advise_declaration(result: Result, tried: float | None = None) -> str:
     """Return the advice for a call that still failed after `tried` seconds."""
     longer = "" if tried is None else f"it still fails with `recovery_time = {tried:.0f}` in the scenario; "
     if result.outcome is FAIL and result.is_answered:
-        return f"{longer}the call works without faults; if this refusal can be right for ever, add an operation that still succeeds"
+        return f"{longer}the call works without faults; if this error can be right for ever, add an operation that still succeeds"
     if result.has_reply:
         return f"{longer}the call works without faults; if the system may keep replying so, return or raise `Failed` in the operation"
     return f"{longer}the call works without faults; if it is meant to wait for ever, write @operation(may_block=True)"
@@ -171,8 +171,8 @@ def mark_unanswered(case: Case, results: Sequence[Result], *, has_held: bool) ->
     return excuse(reason, RAISE_FAILED, has_held=has_held, is_unanswered=True)
 
 
-def doubt_refusal(case: Case, result: Result, seconds: float) -> Doubt:
-    """Return the doubt about a call that a working system refuses for good.  A revocation is meant to have that effect."""
+def doubt_lasting_failure(case: Case, result: Result, seconds: float) -> Doubt:
+    """Return the doubt about a call that a working system fails for good.  A revocation is meant to have that effect."""
     [error] = describe_errors(case, [result])
     message = f"A call did not succeed again within {seconds:,.0f} virtual seconds after the faults ({error})."
     severity = Severity.WARNING if case.judges_theft else Severity.UNKNOWN
@@ -187,7 +187,7 @@ def doubt_mixed(case: Case, result: Result) -> Doubt:
 
 
 def doubt_exhaustion(case: Case, results: Sequence[Result], *, has_theft: bool = False) -> Doubt:
-    """Return the doubt about a system in which no call succeeds even without faults.  It works only if it refuses each call."""
+    """Return the doubt about a system in which no call succeeds even without faults.  It works only if it answers each call with an error."""
     unanswered = [result for result in results if not result.is_answered]
     severity = Severity.UNKNOWN if unanswered else Severity.WARNING
     error = describe_errors(case, unanswered or results)[0]

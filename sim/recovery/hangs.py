@@ -9,8 +9,8 @@ makes them, and `comparison.compare` holds their answers against those of a cont
 4. If it has not, the faulty run gets the rest of its time, and then fails.
 5. If the system has recovered late, the probes may have caused that, so it has to recover at other paces too.
 
-A revocation is meant to make hosts refuse some calls.  So a run with a theft is compared twice.  A control run that repeats the theft shows
-the harm of the other faults.  One without it shows the harm of the theft, where a refusal is never a violation.
+A revocation is meant to make hosts fail some calls.  So a run with a theft is compared twice.  A control run that repeats the theft shows
+the harm of the other faults.  One without it shows the harm of the theft, where a failed call is never a violation.
 """
 
 from __future__ import annotations
@@ -43,8 +43,8 @@ from .findings import (
     choose_worst,
     describe_errors,
     doubt_exhaustion,
+    doubt_lasting_failure,
     doubt_mixed,
-    doubt_refusal,
     fail,
     list_calls_like,
     mark_unanswered,
@@ -200,7 +200,7 @@ def _call_rounds(case: Case, caller: Caller, symptoms: Symptoms, control: Table 
         nonlocal awaited
         if case.compare(table, control).is_settled:
             return True
-        caller.note_stall("after the faults, calls that used to succeed were refused")  # an unanswered call has been noted before
+        caller.note_stall("after the faults, calls that used to succeed failed")  # an unanswered call has been noted before
         if works_partly(table):
             return True
         limit_probes(caller)
@@ -248,7 +248,7 @@ def _check_rounds(case: Case, stall: _Stall, control: Table = NO_ANSWERS) -> Out
         return _check_excuses(case, stall, comparison, revived)
     if stall.is_provisional:  # the control run has closed the faulty run, so only a replay can get the rest of its time
         return _check_rounds(case, _call_rounds_again(case, comparison.control, may_stop_early=False), comparison.control)
-    if comparison.has_whole_round:  # refusals are answers, so a round can be whole although an operation never succeeds
+    if comparison.has_whole_round:  # failed calls are answers, so a round can be whole although an operation never succeeds
         return _judge_stuck(case, stall, comparison)
     return _judge_stall(case, stall, comparison, is_compared=is_compared)
 
@@ -380,7 +380,7 @@ def _check_alone(case: Case, comparison: Comparison) -> Outcome:
         alone = replace(case, rounds=case.rounds.select([name, *reads]))
         stall = _call_rounds_again(alone, may_stop_early=False)
         comparison = alone.compare(stall.table)
-        # A refusal is not a stall here, because `release` may be the only way to let `acquire` succeed.
+        # A failed call is not a stall here, because `release` may be the only way to let `acquire` succeed.
         if not comparison.list_never_answered():
             continue
         comparison, _, is_compared = _seek_excuses(alone, comparison)
@@ -427,9 +427,9 @@ def _judge_stuck(case: Case, stall: _Stall, comparison: Comparison) -> Outcome:
     # A restarted client may fetch a new key, so after a theft its success shows no bug.
     if not case.judges_theft:
         cured = stall.restarted.succeeded & comparison.expected
-        if results := table.last.select(cured - comparison.refused - table.join(stall.overtime).succeeded):
+        if results := table.last.select(cured - comparison.unsuccessful - table.join(stall.overtime).succeeded):
             return blame_clients(case, results, stall.signs)
-    return doubt_refusal(case, comparison.list_stuck()[0], table.last.start)
+    return doubt_lasting_failure(case, comparison.list_stuck()[0], table.last.start)
 
 
 def _judge_stall(case: Case, stall: _Stall, comparison: Comparison, *, is_compared: bool) -> Outcome:

@@ -185,7 +185,7 @@ def check_burst(case: Case, comparison: Comparison, stalled: Sequence[Result]) -
     subjects: set[Subject] = {result.probe.identity for result in stalled}
 
     def works(latest: Round) -> bool:
-        # A refusal counts as an answer, but it is not a recovery.
+        # A failed call counts as an answer, but it is not a recovery.
         return comparison.is_whole(latest) and all(result.is_success for result in latest.select(subjects))
 
     with case.rerun() as (again, _):
@@ -284,4 +284,4 @@ def check_traffic(case: Case, comparison: Comparison) -> Finding:
         return HELD
     [error] = describe_errors(case, traffic.last.select({call.identity})[:1])
     message = f"After faults, the system recovered only when left alone, and not with a call every {gap:.3g} s ({error})."
-    return Doubt("stuck-operation", Severity.UNKNOWN, message, "Do not let a refused call restart the timer of a breaker or a lease.")
+    return Doubt("stuck-operation", Severity.UNKNOWN, message, "Do not let a failed call restart the timer of a breaker or a lease.")

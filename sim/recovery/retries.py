@@ -31,7 +31,7 @@ _SHARES = [(number / CONFIRMATIONS) ** 3 for number in range(CONFIRMATIONS + 1)]
 def check_retries(caller: Caller, probes: Probes, strikes: Sequence[Strike], deadline: float) -> Finding:
     """Return a doubt if a call of the run is never answered with its own `unique` values, although new ones are."""
     names = [name for name in probes.names if has_unique(probes.operations[name])]
-    unanswered = [call for call in probes.calls if not call.ok and call.id not in caller.clients.refused]
+    unanswered = [call for call in probes.calls if not call.ok and call.id not in caller.clients.failed_by_host]
     calls = [call for call in unanswered if call.function in names]
     # Only a few calls are retried, so those that most likely left work half done come first.
     calls.sort(key=lambda call: (not _is_interrupted(call, strikes), not call.pending))
@@ -42,7 +42,7 @@ def check_retries(caller: Caller, probes: Probes, strikes: Sequence[Strike], dea
         if stuck is not None:
             problem = f"{caller.describe(stuck.probe)} was retried in vain for {caller.world.now - began:,.0f} virtual seconds"
             message = f"After faults, {problem} ({stuck.error}), although new requests work."
-            remedy = "Let a retry take over the interrupted work.  If a host refuses it as a duplicate, raise `Failed`."
+            remedy = "Let a retry take over the interrupted work.  If a host rejects it as a duplicate, raise `Failed`."
             return Doubt("stuck-operation", Severity.UNKNOWN, message, remedy)
     return HELD
 

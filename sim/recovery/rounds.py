@@ -37,7 +37,7 @@ _COPIES = 16
 """The further calls of a suspect operation in a long round.  Random choices among three hosts miss one in 0.15 % of such rounds."""
 
 _RETRIES = 6
-"""The other arguments that the short round tries for a refused operation."""
+"""The other arguments that the short round tries for a failed operation."""
 
 
 class Size(Enum):
@@ -92,14 +92,14 @@ class Rounds:
         probes: The calls of the run.
         clients: The names of its clients.
         since: The virtual time from which its own successes count for the first round.
-        refused: The ids of its calls that a host refused.
+        failed_by_host: The ids of its calls that a host failed or rejected.
 
     Attributes:
-        expected: The operations and calls that should not be refused for ever.
+        expected: The operations and calls that should not fail for ever.
         is_unrestricted: False for the rounds that `select` returns.
     """
 
-    def __init__(self, probes: Probes, clients: Sequence[str], since: float, refused: Container[int]) -> None:
+    def __init__(self, probes: Probes, clients: Sequence[str], since: float, failed_by_host: Container[int]) -> None:
         self._probes = probes
         self._clients = clients
         failed: dict[tuple[str, str], Probe] = {}
@@ -123,23 +123,23 @@ class Rounds:
             calls = [call for call in probes.calls if call.function == name]
             # `final` promises a success.  Any other operation must first show that it can succeed.
             least = 0 if probes.operations[name].final else 1
-            if name not in working and _is_reliable(calls, refused, least):
+            if name not in working and _is_reliable(calls, failed_by_host, least):
                 self.expected.append(name)
-            if any(call.id in refused for call in calls):
+            if any(call.id in failed_by_host for call in calls):
                 by_identity: dict[Subject, list[Operation]] = {}
                 for call in calls:
                     by_identity.setdefault(probes.copy(call).identity, []).append(call)
                 # One success says little about a call such as `create`, which succeeds only once.
-                self.expected += [each for each in failed if _is_reliable(by_identity.get(each, ()), refused, least=2)]
+                self.expected += [each for each in failed if _is_reliable(by_identity.get(each, ()), failed_by_host, least=2)]
 
-    def add_each_client(self, refused: Container[int]) -> None:
+    def add_each_client(self, failed_by_host: Container[int]) -> None:
         """Probe each operation on each client from the first round on, so that working clients cannot hide a broken one."""
         probes = self._probes
         for client in self._clients:
             own = [call for call in probes.calls if probes.copy_exactly(call).client == client]
             for name in probes.names:
                 self._short.append(probes.repeat(name, client))
-                if _is_reliable([call for call in own if call.function == name], refused, least=1):
+                if _is_reliable([call for call in own if call.function == name], failed_by_host, least=1):
                     self.expected.append((name, client))
 
     def select(self, names: Collection[str]) -> Rounds:
@@ -176,7 +176,7 @@ class Rounds:
         first = _call_each(caller, self._short, until, call_twice)._replace(size=Size.SHORT)
         # Only the original run chooses probes, so that its reruns make the same calls.
         if not self._long:
-            first = self._retry_refused(caller, first)
+            first = self._retry_failed(caller, first)
             self._long = self._lengthen(first, 1 if caller.options.brief else _COPIES)
         return first
 
@@ -190,8 +190,8 @@ class Rounds:
             results += caller.call(*(self._probes.repeat(name, client) for client in self._clients))
         return long._replace(results=tuple(results))
 
-    def _retry_refused(self, caller: Caller, first: Round) -> Round:
-        """Add calls with other arguments to the short round, if a working system has refused an operation.  That saves a long round."""
+    def _retry_failed(self, caller: Caller, first: Round) -> Round:
+        """Add calls with other arguments to the short round, if a working system has failed an operation.  That saves a long round."""
         random = Random(0)
         for name in [each for each in self.expected if isinstance(each, str)] * _RETRIES:
             if name not in first.succeeded and first.has_success and all(result.is_answered for result in first.results):
@@ -220,8 +220,8 @@ def _call_each(caller: Caller, probes: Iterable[Probe], until: float, call: Call
     return Round(tuple(results), is_complete=not caller.world.stopped)
 
 
-def _is_reliable(calls: Sequence[Operation], refused: Container[int], least: int) -> bool:
-    """Return True if at least `least` calls succeeded, all before the first refusal.  A compare-and-set is refused between successes."""
+def _is_reliable(calls: Sequence[Operation], failed_by_host: Container[int], least: int) -> bool:
+    """Return True if at least `least` calls succeeded, all before the first failure.  A compare-and-set fails between successes."""
     successes = [call.id for call in calls if call.ok]
     latest = max(successes, default=0)
-    return len(successes) >= least and not any(call.id in refused and call.id < latest for call in calls)
+    return len(successes) >= least and not any(call.id in failed_by_host and call.id < latest for call in calls)

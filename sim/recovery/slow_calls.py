@@ -23,8 +23,8 @@ from .findings import (
     blame_clients,
     choose_worst,
     describe_errors,
+    doubt_lasting_failure,
     doubt_mixed,
-    doubt_refusal,
     fail,
     list_calls_like,
     mark_unanswered,
@@ -84,18 +84,18 @@ def _find_stalled(case: Case, caller: Caller, calls: Sequence[Probe]) -> tuple[i
 def _judge_attempts(case: Case, faulty: Table, earlier: Sequence[Probe], attempts: Table, signs: Signs, *, blames_clients: bool) -> Outcome:
     """Judge a call that has failed in all its attempts, after the `earlier` calls have succeeded."""
     [failed] = attempts.last.results
-    is_refused = any(result.is_answered for result in attempts.list_results())
-    if is_refused and case.judges_theft:  # a revocation is meant to cause refusals
+    has_failed = any(result.is_answered for result in attempts.list_results())
+    if has_failed and case.judges_theft:  # a revocation is meant to make calls fail
         return HELD
     is_explained = _explain_without_faults(case, faulty, earlier, failed)
     if is_explained:
-        return HELD if is_refused else mark_unanswered(case, [failed], has_held=True)
+        return HELD if has_failed else mark_unanswered(case, [failed], has_held=True)
     if is_explained is None:
         return doubt_mixed(case, failed)
     if blames_clients:
         return blame_clients(case, [failed], signs, is_certain=attempts.is_complete)
-    if is_refused and (earlier or not faulty.last.is_dead):  # a working system may rightly refuse one call for ever
-        return doubt_refusal(case, failed, case.deadline)
+    if has_failed and (earlier or not faulty.last.is_dead):  # a working system may rightly fail one call for ever
+        return doubt_lasting_failure(case, failed, case.deadline)
     [error] = describe_errors(case, [failed])
     problem = f"{case.caller.describe(failed.probe)} kept failing for {case.deadline:,.0f} virtual seconds after the faults"
     lines = [error, *failed.describe_reply(), advise_declaration(failed), *signs.lines]
@@ -106,7 +106,7 @@ def _judge_attempts(case: Case, faulty: Table, earlier: Sequence[Probe], attempt
 def _explain_without_faults(case: Case, faulty: Table, earlier: Sequence[Probe], failed: Result) -> bool | None:
     """Return True if other calls explain a stalled call, False if only the faults do, and None for mixed evidence."""
     call, rest = failed.probe, case.rest
-    # Calls with an unknown outcome may have taken effect only in the faulty run.  So may the probes, unless they were refused.
+    # Calls with an unknown outcome may have taken effect only in the faulty run.  So may the probes, unless they failed.
     probed = [result.probe for result in faulty.list_results() if result.outcome is not FAIL]
     changes = [call, *list_changes(case.probes, list(call.arguments.values()), probed)]
     steps = [paces.unseen(list_unknown(case.probes, without={call.identity}), rest), *paces.after_each(changes, [call], rest)]

@@ -29,7 +29,7 @@ def check_keys(case: Case, missing: Sequence[Value]) -> Outcome:
         if failed is None:
             return HELD
         if case.judges_theft and failed.is_answered:
-            return HELD  # a revocation is meant to cause refusals
+            return HELD  # a revocation is meant to make calls fail
         # `await_keys` has removed the keys that became readable.
         key, signs = due[0], Signs(symptoms.describe(), symptoms.find_client_crashes())
         longer, still_failed = await_keys(again, due, [(factor - 1) * deadline for factor in OVERTIME], OPTIONAL_WORK)

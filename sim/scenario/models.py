@@ -1,4 +1,4 @@
-"""Tell a scenario's properties what a history lacks: the names of arguments, the declared refusals, and the programs of the hosts."""
+"""Tell a scenario's properties what a history lacks: the names of arguments, the declared rejections, and the programs of the hosts."""
 
 from __future__ import annotations
 

@@ -43,7 +43,7 @@ class Awaited:
         del reached[client.name]
         # A call that gives up by itself has only slept between its retries.
         is_cut_off = call.completed_at is None or str(call.error).startswith("timed out")
-        # A refused call does not wait, but the stacks of its host show why that host does not listen.
+        # A call whose connection is refused does not wait, but the stacks of its host show why that host does not listen.
         own = describe_call(client, call.function, sleeps=is_cut_off) if call.outcome is INFO else []
         return own + self._describe(reached.values(), list(reached.values()))
 

@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from typing import NamedTuple
 
-from ...properties.history import FAIL, INFO, OK, Complete, Invoke, Outcome, Value, is_refusal
+from ...properties.history import FAIL, INFO, OK, Complete, Invoke, Outcome, Value, is_rejection
 from ...properties.values import CopyError
 from ..base.error_replies import ErrorReply
 from ..base.frames import defined_at
@@ -23,7 +23,7 @@ from ..threaded.kept_thread import KeptThread
 from ..world import World
 from .cancelling import Canceller
 from .operations import execute_in_thread, execute_operation, revise_outcome
-from .refusals import copy_refusal
+from .rejections import copy_rejection
 from .shared_clients import serve_together
 from .storms import StormWatch
 from .stuck import describe_call, is_answered
@@ -71,10 +71,10 @@ class Clients:
         are_under_test: Whether a stall that only the clients cause is a violation.
         started: The number of calls that have started, which is also the id of the latest.
         skipped: The number of calls whose client was busy, paused or down.
-        last_unanswered: The virtual time at which a call last ended with neither a success nor a declared refusal, or -1.
+        last_unanswered: The virtual time at which a call last ended with neither a success nor a rejection, or -1.
         first_success: The end of the first call for which another host reported success.
         last_success: The end of the latest such call.
-        refused: The ids of the calls that another host has refused.
+        failed_by_host: The ids of the rejected calls, and of those that failed after a reply from another host.
         error_replies: The HTTP error of each unsuccessful call that got one, by its id.
         results: The results that `earlier` can refer to.
         overdue: The first call that had to end by itself, and did not.
@@ -95,7 +95,7 @@ class Clients:
         self.last_unanswered = -1.0
         self.first_success: Complete | None = None
         self.last_success: Complete | None = None
-        self.refused: set[int] = set()
+        self.failed_by_host: set[int] = set()
         self.error_replies: dict[int, ErrorReply] = {}
         self.results = EarlierResults()
         self.overdue: Overdue | None = None
@@ -223,11 +223,11 @@ class Clients:
             host.http.begin(calls, client.machine.login)
             arguments = copy_values(given)
             is_abandoned = partial(self.canceller.has_abandoned, invoke.index)
-            on_refusal = partial(self._keep_refusal, invoke.operation) if spec.raises else None
+            on_rejection = partial(self._keep_rejection, invoke.operation) if spec.raises else None
             if spec.name in self._blocking:
-                ended = await execute_in_thread(self._scenario, spec, host, arguments, is_abandoned, kept, on_refusal)
+                ended = await execute_in_thread(self._scenario, spec, host, arguments, is_abandoned, kept, on_rejection)
             else:
-                ended = await execute_operation(self._scenario, spec, host, arguments, limit, is_abandoned, on_refusal)
+                ended = await execute_operation(self._scenario, spec, host, arguments, limit, is_abandoned, on_rejection)
             if client.machine.handle is not handle:  # the client was killed
                 return
             if ended[2] == "timed out" and handle is not None and (sender := handle.find_unread_sender(invoke.time)):
@@ -239,10 +239,10 @@ class Clients:
             if not self._finish_call(client, spec, given, invoke, *revise_outcome(ended, calls)):
                 await engine.create_waiter().wait()
 
-    def _keep_refusal(self, operation: int, error: Exception) -> None:
-        refusals = self._world.event_log.refusals
-        if refusals is not None:
-            refusals[operation] = copy_refusal(error)
+    def _keep_rejection(self, operation: int, error: Exception) -> None:
+        rejections = self._world.event_log.rejections
+        if rejections is not None:
+            rejections[operation] = copy_rejection(error)
 
     async def _serve_all(self, host: Client) -> None:
         """Serve all clients on the first client's host."""
@@ -299,13 +299,13 @@ class Clients:
         client.ended = end = Complete(index, world.now, invoke.process, invoke.operation, ended, result, error)
         self._note_reply(client, invoke, end)
         if world.noise.calmed:
-            self._storms.note_call(world, invoke.function, is_answered=ended is OK or invoke.operation in self.refused)
+            self._storms.note_call(world, invoke.function, is_answered=ended is OK or invoke.operation in self.failed_by_host)
         log.record(end)
 
     def _note_reply(self, client: _ClientState, invoke: Invoke, end: Complete) -> None:
-        if is_refusal(end):
-            self.refused.add(end.operation)
-        if end.outcome is OK or is_refusal(end):
+        if is_rejection(end):
+            self.failed_by_host.add(end.operation)
+        if end.outcome is OK or is_rejection(end):
             client.has_reply = client.machine.heard_at > invoke.time
             if client.has_reply:
                 self.first_success = self.first_success or end
@@ -314,7 +314,7 @@ class Clients:
         is_cut_off = end.outcome is INFO and end.time - invoke.time > self.operations[invoke.function].timeout - _ROUNDING
         client.has_reply = is_answered(client.machine, invoke.time, may_back_off=not is_cut_off)
         if client.has_reply and end.outcome is FAIL:
-            self.refused.add(end.operation)
+            self.failed_by_host.add(end.operation)
 
     def record_death(self, machine: Machine) -> None:
         """Complete the open operation of a killed client as `info`."""

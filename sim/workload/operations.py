@@ -22,10 +22,10 @@ from ..threaded.waiter import calling_thread
 __all__ = ["Ended", "call_operation", "execute_in_thread", "execute_operation", "revise_outcome"]
 
 Ended = tuple[Outcome, Value, str | None]
-"""The outcome of an operation, its result, and the reason if it is not `ok`.  The result of a refusal is its exception's name."""
+"""The outcome of an operation, its result, and the reason if it is not `ok`.  The result of a rejection is its exception's name."""
 
-OnRefusal = Callable[[Exception], None] | None
-"""A function that gets the exception of a refusal."""
+OnRejection = Callable[[Exception], None] | None
+"""A function that gets the exception of a rejection."""
 
 _ABANDONED: Ended = (INFO, None, "a handler was cancelled")
 
@@ -34,7 +34,7 @@ _UNCERTAIN = (Unknown, TimeoutError, trio.TooSlowError)
 _CONNECTION_ERRORS = (*NETWORK_ERRORS, "gaierror", "IncompleteRead", "OperationalError", "InterfaceError", "RpcError")
 """The exceptions with which clients report a lost connection, including those of database drivers and gRPC."""
 _OUTCOME_ADVICE = "if a fault can cause this, catch it in the operation and raise `Unknown`, or `Failed` if the call had no effect"
-_REFUSAL_ADVICE = "if the system may refuse a call with {name}, add it to the operation's `raises=`"
+_REJECTION_ADVICE = "if the system may reject a call with {name}, add it to the operation's `raises=`"
 
 
 @asynccontextmanager
@@ -50,7 +50,7 @@ async def execute_operation(
     arguments: Mapping[str, Value],
     within: TimeLimiter = _fail_after,
     is_abandoned: Callable[[], bool] = bool,
-    on_refusal: OnRefusal = None,
+    on_rejection: OnRejection = None,
 ) -> Ended:
     """Run an `async def` operation on a client.  `within` cancels it at its timeout, and raises a timeout error.
 
@@ -65,7 +65,7 @@ async def execute_operation(
     except Exception as error:
         if is_abandoned():
             return _ABANDONED
-        if (ended := _end_with(error, spec, on_refusal)) is not None:
+        if (ended := _end_with(error, spec, on_rejection)) is not None:
             return ended
         raise
     return _ABANDONED if is_abandoned() else (OK, result, None)
@@ -78,7 +78,7 @@ async def execute_in_thread(
     arguments: Mapping[str, Value],
     is_abandoned: Callable[[], bool] = bool,
     kept: KeptThread | None = None,
-    on_refusal: OnRefusal = None,
+    on_rejection: OnRejection = None,
 ) -> Ended:
     """Run a plain operation in the `kept` thread, or in a new one.  After the timeout, it runs on and its result is dropped."""
     engine = calling_thread().engine
@@ -86,7 +86,7 @@ async def execute_in_thread(
 
     def call() -> None:
         try:
-            waiter.give(call_operation(scenario, spec, client, arguments, on_refusal))
+            waiter.give(call_operation(scenario, spec, client, arguments, on_rejection))
         except Exception:
             if not is_abandoned():
                 raise
@@ -103,13 +103,13 @@ async def execute_in_thread(
 
 
 def call_operation(
-    scenario: Scenario, spec: OperationSpec, client: Any, arguments: Mapping[str, Value], on_refusal: OnRefusal = None
+    scenario: Scenario, spec: OperationSpec, client: Any, arguments: Mapping[str, Value], on_rejection: OnRejection = None
 ) -> Ended:
     """Run a plain operation in this thread, without a timeout.  An unexpected exception propagates."""
     try:
         return OK, spec.function(scenario, client, **arguments), None
     except Exception as error:
-        if (ended := _end_with(error, spec, on_refusal)) is not None:
+        if (ended := _end_with(error, spec, on_rejection)) is not None:
             return ended
         raise
 
@@ -124,11 +124,11 @@ def revise_outcome(ended: Ended, calls: HttpCalls) -> Ended:
     return ended
 
 
-def _end_with(error: Exception, spec: OperationSpec, on_refusal: OnRefusal) -> Ended | None:
+def _end_with(error: Exception, spec: OperationSpec, on_rejection: OnRejection) -> Ended | None:
     """Return the outcome that an exception of the operation means, or None if it is a bug."""
     if isinstance(error, spec.raises) and not isinstance(error, _UNCERTAIN):
-        if on_refusal is not None:
-            on_refusal(error)
+        if on_rejection is not None:
+            on_rejection(error)
         name = type(error).__name__
         return FAIL, name, f"{name}: {error}".removesuffix(": ")
     if _is_outcome(error, spec):
@@ -159,7 +159,7 @@ def _note_timeout(error: BaseException) -> None:
 
 
 def _advise_outcome(escaped: Exception) -> None:
-    """Attach advice to an exception that escapes an operation, if it is a connection error, a wrapper of one, or possibly a refusal."""
+    """Attach advice to an exception that escapes an operation, if it is a connection error, a wrapper of one, or possibly a rejection."""
     error = unwrap_group(escaped)
     candidates = [error, error.__cause__]
     if type(error).__module__ != "builtins":  # a built-in exception in an `except` block is a bug of that block
@@ -167,7 +167,7 @@ def _advise_outcome(escaped: Exception) -> None:
     if any(is_among(candidate, _CONNECTION_ERRORS) for candidate in candidates if candidate is not None):
         vars(error).setdefault(ADVICE, _OUTCOME_ADVICE)
     elif type(error).__module__.partition(".")[0] not in (*sys.stdlib_module_names, "killpoint", "trio"):
-        vars(error).setdefault(ADVICE, _REFUSAL_ADVICE.format(name=type(error).__name__))
+        vars(error).setdefault(ADVICE, _REJECTION_ADVICE.format(name=type(error).__name__))
 
 
 def _classify(error: Exception) -> Ended:

@@ -1,4 +1,4 @@
-"""A scenario with a plain model: declared refusals, `earlier`, operations without sources, and the final listing."""
+"""A scenario with a plain model: declared rejections, `earlier`, operations without sources, and the final listing."""
 
 import pytest
 import trio
@@ -125,12 +125,12 @@ def test_a_run_without_any_result_to_refer_to_is_no_hang():
 
 
 @pytest.mark.parametrize("wrap", [lambda prop: prop, Compose])
-def test_another_refusal_than_the_models_is_a_violation(wrap):
+def test_another_rejection_than_the_models_is_a_violation(wrap):
     scenario = type("Wrapped", (WrongRefusal,), {"properties": (wrap(Linearizable(Notes)),)})
-    assert "a drop was refused with Locked" in str(play(scenario, POST, DROP, DROP).failure)
+    assert "a drop was rejected with Locked" in str(play(scenario, POST, DROP, DROP).failure)
 
 
-def test_a_model_may_have_its_own_class_for_a_refusal():
+def test_a_model_may_have_its_own_class_for_a_rejection():
     def drop(self, note):
         raise type("Rejected", (Exception,), {})
 
@@ -160,7 +160,7 @@ def test_a_final_operation_is_called_for_each_earlier_result():
     assert list_arguments(play(Sweeping, POST, POST, POST), "drop") == [100, 101, 102]
 
 
-def test_a_declared_refusal_is_progress():
+def test_a_declared_rejection_is_progress():
     class Asking(Board):
         liveness = (Progress(),)
 
@@ -207,7 +207,7 @@ def test_a_search_does_not_skip_an_operation_without_sources():
     assert search(type("Told", (Board,), {"drop": operation(weight=0)(lambda self, client, note: None)}), seed=1, examples=0) is None
 
 
-def test_a_script_catches_a_refusal_by_its_class_or_as_failed():
+def test_a_script_catches_a_rejection_by_its_class_or_as_failed():
     with Cluster(ByRules) as cluster:
         for kind in (Gone, Failed):
             with pytest.raises(kind, match="no such note"):

@@ -35,7 +35,7 @@ class SilentError(UnreachableError):
 
 
 class RefusedError(Exception):
-    """The process rejected the request.  The message gives the reason."""
+    """The process did not accept the request.  The message gives the reason."""
 
 
 class NoAnswerError(Exception):
@@ -75,7 +75,7 @@ class ServiceConnection:
         """Send a request and return the answer.  The request is signed if the connection has a signer.
 
         Raises:
-            RefusedError: The process rejected the request.
+            RefusedError: The process did not accept the request.
             NoAnswerError: The request timed out or the connection broke, so the outcome is unknown.
         """
         self._number += 1
@@ -96,7 +96,7 @@ class ServiceConnection:
         except (OSError, WireError, msgspec.MsgspecError) as error:
             raise NoAnswerError(f"the connection to {self._greeting.name} broke before it answered: {error}") from None
         if answer.form != ANSWERED:
-            raise RefusedError(f"{self._greeting.name} refused the request: {decode(answer.body)}")
+            raise RefusedError(f"{self._greeting.name} did not accept the request: {decode(answer.body)}")
         return decode(answer.body)
 
     def _receive(self, until: float) -> bytes:

@@ -116,7 +116,7 @@
       pairs.push(["in the order", `${at.position + 1} of ${at.order.list.length}`]);
       pairs.push(["state", before === after ? `${after}, before and after` : `${before} → ${after}`]);
     } else if (order && order.stuck < 0 && history.part[i] >= 0) pairs.push(["in the order", "not needed: nothing shows that it took effect"]);
-    if (order?.reasons.has(i)) pairs.push(["refusal", history.text(order.reasons.get(i))]);
+    if (order?.reasons.has(i)) pairs.push(["illegal here", history.text(order.reasons.get(i))]);
     history.cycles.forEach(([kind, operations, steps]) => {
       if (!operations.includes(i)) return;
       pairs.push(["anomaly", kind]);

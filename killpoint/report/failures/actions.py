@@ -8,7 +8,7 @@ from typing import Literal
 
 from msgspec.structs import replace
 
-from ...properties.history import Operation, Outcome, is_refusal, render
+from ...properties.history import Operation, Outcome, is_rejection, render
 from ...sim.record import Record, Strike, is_stall
 from ...sim.schedule import Call, Inject
 from ..formatting import call_text, clean
@@ -106,7 +106,7 @@ def describe_call(call: Operation) -> StoryRow:
     """Return the row of a call, at its start."""
     if call.ok:
         outcome = f"-> {render(call.result)}"
-    elif is_refusal(call):
+    elif is_rejection(call):
         outcome = f"raises {call.result}"
     elif call.completed_at is None:
         outcome = "has not returned"

@@ -1,8 +1,8 @@
-"""Bind the calls of a history to the methods of a model, and tell refusals from other failures.
+"""Bind the calls of a history to the methods of a model, and tell rejections from other failures.
 
-A history has no names for its arguments.  A scenario declares them, and the errors that are refusals.  In a recorded history, an argument
-is a single value, a tuple in the method's order, or a mapping.  A failure there is a refusal if its error begins with the name of an
-exception of the model (see `linearizability/plain_refusals.py`).
+A history has no names for its arguments.  A scenario declares them, and the errors that are rejections.  In a recorded history, an argument
+is a single value, a tuple in the method's order, or a mapping.  A failure there is a rejection if its error begins with the name of an
+exception of the model (see `linearizability/plain_rejections.py`).
 """
 
 from __future__ import annotations
@@ -19,19 +19,19 @@ from ...history import FAIL, Complete, Operation, Value, render
 from ...specification import SpecificationError, UnknownFunctionError
 from ...values.snapshots import FrozenList
 
-__all__ = ["ANY_REFUSAL", "Declaration", "Methods", "list_refusal_names", "list_subclasses", "locate", "name_error", "read_error"]
+__all__ = ["ANY_REJECTION", "Declaration", "Methods", "list_rejection_names", "list_subclasses", "locate", "name_error", "read_error"]
 
 _Ending = TypeVar("_Ending", Operation, Complete)
 
-ANY_REFUSAL = "any-refusal"
-"""The error of a failure that each refusal of the model fits.  No class can have this name."""
+ANY_REJECTION = "any-rejection"
+"""The error of a failure that each rejection of the model fits.  No class can have this name."""
 
 _ERROR_NAME = re.compile(r"\W*(?:class ')?(?:\w+[./])*([\w-]+)")
 """The leading name of `Full: no`, `Full 2 letters`, `mail.Full(2)` or `('Full', 2)`, which is EDN's `[:Full 2]`."""
 
 
 class Declaration(NamedTuple):
-    """The names of an operation's arguments in the history's order, and the exception classes of its refusals."""
+    """The names of an operation's arguments in the history's order, and the exception classes of its rejections."""
 
     arguments: tuple[str, ...]
     raises: tuple[type[Exception], ...]
@@ -57,8 +57,8 @@ def list_subclasses(kinds: Iterable[type]) -> list[type]:
     return found
 
 
-def list_refusal_names(kind: type) -> list[str]:
-    """Return the names that a recorded refusal with this exception may have.  A built-in one has unrelated subclasses, such as timeouts."""
+def list_rejection_names(kind: type) -> list[str]:
+    """Return the names that a recorded rejection with this exception may have.  A built-in one has unrelated subclasses, such as timeouts."""
     if kind in (Exception, BaseException):
         return []
     return [each.__name__ for each in ([kind] if kind.__module__ == "builtins" else list_subclasses([kind]))]
@@ -81,7 +81,7 @@ class Methods:
     Args:
         instance: A new instance.
         declared: The scenario's operations, or None for a recorded history.
-        errors: The names of the exception classes that are refusals in a recorded history.
+        errors: The names of the exception classes that are rejections in a recorded history.
     """
 
     def __init__(self, instance: object, declared: Mapping[str, Declaration] | None, errors: Collection[str]) -> None:
@@ -148,26 +148,26 @@ class Methods:
         names, _, takes_any = self._parameters[function]
         return named if takes_any else {name: named[name] for name in names if name in named}
 
-    def mark_refusal(self, ending: _Ending) -> _Ending:
-        """Return a recorded failure with the name of its exception as its result, as in a simulated run, if it is a refusal."""
+    def mark_rejection(self, ending: _Ending) -> _Ending:
+        """Return a recorded failure with the name of its exception as its result, as in a simulated run, if it is a rejection."""
         if ending.outcome is not FAIL or self._declared is not None:
             return ending
         name = name_error(ending)
         return replace(ending, result=name if name in self.errors else None)
 
-    def is_refusal(self, function: str, error: BaseException) -> bool:
-        """Return True if the operation may refuse with this exception of the model."""
+    def is_rejection(self, function: str, error: BaseException) -> bool:
+        """Return True if the operation may reject with this exception of the model."""
         allowed = self.errors
         if self._declared is not None and function in self._declared:
             allowed = [kind.__name__ for kind in self._declared[function].raises]
         return any(kind.__name__ in allowed for kind in type(error).__mro__)
 
-    def is_same_refusal(self, function: str, name: Value, error: BaseException) -> bool:
+    def is_same_rejection(self, function: str, name: Value, error: BaseException) -> bool:
         """Return True if the system's exception has the class of the model's, or a subclass of it.  Classes of one name are the same."""
         declaration = (self._declared or {}).get(function)
         declared = list_subclasses(declaration.raises if declaration else ())
         same = [type(error), *(kind for kind in declared if kind.__name__ == type(error).__name__)]
-        return name == ANY_REFUSAL or any(kind.__name__ == name for kind in list_subclasses(same))
+        return name == ANY_REJECTION or any(kind.__name__ == name for kind in list_subclasses(same))
 
 
 def _read_mapping(argument: Value) -> dict[str, Value] | None:

@@ -27,7 +27,7 @@ class LongTaken(Taken): ...
 
 
 def record(*calls):
-    """Return the history of (function, argument, answer) in sequence.  An exception class is a refusal."""
+    """Return the history of (function, argument, answer) in sequence.  An exception class is a rejection."""
     events = []
     for number, (function, argument, answer) in enumerate(calls):
         ending = ("ok", answer)
@@ -78,7 +78,7 @@ BOOK = ("book", (1, "ann"), None)
         (("guest", 2, "ann"), "invalid"),
     ],
 )
-def test_results_and_refusals_are_checked(call, status, per):
+def test_results_and_rejections_are_checked(call, status, per):
     class Hotel(Rooms):
         def book(self, room, guest):
             super().book(room, guest.strip())
@@ -92,13 +92,13 @@ def test_a_failure_that_the_model_does_not_name_is_reported_as_unchecked():
     assert "'ConnectionRefusedError: no' were not checked" in verdict.reason
 
 
-def test_a_refusal_that_was_recorded_as_unknown_makes_the_verdict_unknown():
+def test_a_rejection_that_was_recorded_as_unknown_makes_the_verdict_unknown():
     log = killpoint.Recorder()
     with pytest.raises(Taken), log.call("c1", "book", (1, "ann")):
         raise Taken
     for verdict in (Linearizable(Rooms).judge(log.history().operations), verdict_of(Linearizable(Rooms), log.history())):
         assert verdict.status is Status.UNKNOWN
-        assert "Taken was not checked as a refusal" in verdict.reason
+        assert "Taken was not checked as a rejection" in verdict.reason
 
 
 def test_a_method_without_parameters_ignores_the_argument_that_a_reader_has_filled_in():

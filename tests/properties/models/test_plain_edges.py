@@ -86,11 +86,11 @@ class Hotel(Rooms):
 
 
 @pytest.mark.parametrize(
-    ("room", "refusal", "status"),
+    ("room", "rejection", "status"),
     [(13, ClosedError, "valid"), (13, Taken, "invalid"), (1, ClosedError, "invalid"), (14, LongTaken, "valid"), (14, Taken, "invalid")],
 )
-def test_a_refusal_must_have_the_class_of_the_models_or_a_subclass(room, refusal, status):
-    assert judge(Hotel, BOOK, ("book", (room, "bob"), refusal)).status == status
+def test_a_rejection_must_have_the_class_of_the_models_or_a_subclass(room, rejection, status):
+    assert judge(Hotel, BOOK, ("book", (room, "bob"), rejection)).status == status
 
 
 class Tickets:
@@ -131,18 +131,18 @@ def test_a_value_that_the_server_picks_is_one_value_and_keeps_its_conditions(cal
     assert judge(Tickets, *calls).status == status
 
 
-def test_a_refusal_that_changes_the_state_is_a_faulty_model():
+def test_a_rejection_that_changes_the_state_is_a_faulty_model():
     class Careless(Rooms):
         def book(self, room, guest):
             self.guests[guest] = None
             super().book(room, guest)
 
-    with pytest.raises(SpecificationError, match="a refusal has no effect"):
+    with pytest.raises(SpecificationError, match="a rejection has no effect"):
         judge(Careless, BOOK, ("book", (1, "bob"), Taken))
 
 
 @pytest.mark.parametrize("error", [Taken("room 1"), Taken])
-def test_an_exception_given_to_fail_is_checked_as_a_refusal(error):
+def test_an_exception_given_to_fail_is_checked_as_a_rejection(error):
     log = Recorder()
     with log.call("c1", "book", (1, "ann")) as attempt:
         attempt.fail(error)

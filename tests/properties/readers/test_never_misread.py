@@ -201,7 +201,7 @@ def test_edn_rejects_only_significant_unknown_fields(tmp_path: Path) -> None:
     assert status(tmp_path, two.replace('"b"', '"a"'), "mutex") is Status.INVALID
     assert status(tmp_path, two.replace(":mutex", ":key"), "mutex") is Status.VALID
     for flag in (":refused true", ":granted? false"):
-        with pytest.raises(ReadError, match="suggests that an ok operation was refused"):
+        with pytest.raises(ReadError, match="suggests that an ok operation was rejected"):
             history_of(lock % (0, ":invoke", "") + lock % (0, ":ok", flag))
     assert len(history_of(lock % (0, ":invoke", "") + lock % (0, ":fail", ":refused true :final? true")).operations) == 1
 

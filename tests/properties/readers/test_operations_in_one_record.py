@@ -189,7 +189,7 @@ def test_two_fields_that_may_mean_the_same_are_an_error(tmp_path: Path) -> None:
 def test_an_acquire_that_returned_zero_gets_a_hint(tmp_path: Path) -> None:
     answers = [{"f": "acquire", "client": at, "result": result, "start": at, "end": at + 0.5} for at, result in ((1, 1), (2, 0))]
     read(tmp_path, answers)
-    assert check(tmp_path / "h.json", "mutex").evidence.lines[-1].startswith("(an acquire returned 0; if that means it was refused")
+    assert check(tmp_path / "h.json", "mutex").evidence.lines[-1].startswith("(an acquire returned 0; if that means it was rejected")
     read(tmp_path, [answers[0], answers[1] | {"type": "fail"}])
     assert check(tmp_path / "h.json", "mutex").status is Status.VALID
 

@@ -22,7 +22,7 @@ from killpoint.properties import Complete, Event, History, Incident, Invoke, Out
 from killpoint.properties.history import Value
 from killpoint.properties.readers import read_history
 from killpoint.properties.readers.files import decode
-from killpoint.properties.refusals import with_refusals
+from killpoint.properties.rejections import with_rejections
 from killpoint.properties.writers import FORMATS, ExportError, export, write_as
 
 HISTORIES = effort(1_000, 10_000)
@@ -93,7 +93,7 @@ def test_exports_round_trip(form: str) -> None:
         history = random_history(source, STRANGE, FUNCTIONS, NAMES)
         data = written(history, form)
         if form != "jsonl":
-            history = with_refusals(ended(history))[0]
+            history = with_rejections(ended(history))[0]
         back = read(data)
         assert back == history, data
         assert repr(tuple(back)) == repr(tuple(history)), "1 and true are equal in Python"

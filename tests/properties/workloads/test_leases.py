@@ -84,7 +84,7 @@ def test_a_client_keeps_its_lease_under_a_new_process_name(function: str) -> Non
 
 def test_missing_lease_details_are_not_guessed() -> None:
     unknown(Lease(), granted("c1", 0.1, 0.3), "none of 1 grant says how long it lasts (set duration for all grants), and none has a token")
-    unknown(Lease(), granted("c1", 0.1, 0.3, 5), "tokens rise and old ones are refused, but none of 1 grant says how long")
+    unknown(Lease(), granted("c1", 0.1, 0.3, 5), "tokens rise and old ones are rejected, but none of 1 grant says how long")
     unknown(SHORT, granted("c2", 0.0, 0.0, tale=granted("c1", 0.0, 0.0)), "as the history has no times")
     with pytest.raises(SpecificationError, match="tokens and times must be numbers"):
         SHORT.judge(granted("c1", 0.1, 0.3, (("token", (1, 2)),)).operations)

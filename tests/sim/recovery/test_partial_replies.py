@@ -69,6 +69,6 @@ def test_only_a_whole_reply_is_a_refusal(talk, is_refused):
     session = Session(Shop)
     session.apply(Call(0.1, "c1", "read"))
     session.advance_to(1)
-    refused = set(session._clients.refused)
+    refused = set(session._clients.failed_by_host)
     assert [call.outcome for call in session.finish().history.operations] == ["fail"]
     assert bool(refused) == is_refused

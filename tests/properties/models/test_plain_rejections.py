@@ -1,4 +1,4 @@
-"""Which failures of a recorded history are refusals of a plain class."""
+"""Which failures of a recorded history are rejections of a plain class."""
 
 import queue
 import shlex
@@ -58,7 +58,7 @@ def test_the_leading_name_of_an_error_decides(error):
 
 
 @pytest.mark.parametrize("error", ["Occupied", "TakenAway: 1", "KeyError: 1", "RoomUnavailable", "hotel.NoDisk(2)", "('Occupied', 2)"])
-def test_a_failure_that_may_be_a_refusal_makes_a_pass_unknown(error):
+def test_a_failure_that_may_be_a_rejection_makes_a_pass_unknown(error):
     history = fail("book", (2, "bob"), error, BOOK)
     assert judge_both(Rooms, history) == "unknown"
     assert "raise an exception of that name" in killpoint.check(history, Rooms).reason
@@ -88,7 +88,7 @@ def test_an_error_that_begins_with_failed_is_declared():
     assert [judge_both(Rooms, fail("book", (2, "bob"), error, BOOK)) for error in ("Failed: no", "Failed to pay")] == ["valid", "unknown"]
 
 
-def test_a_declaration_hides_no_named_refusal():
+def test_a_declaration_hides_no_named_rejection():
     assert killpoint.check(fail("book", (2, "bob"), "Taken", BOOK), Rooms, fault_errors=["T", ""]).status == "invalid"
 
 
@@ -116,16 +116,16 @@ def test_a_method_can_refuse_through_a_helper():
 
 
 @pytest.mark.parametrize(("place", "status"), [(1, "unknown"), (2, "valid")])
-def test_a_refusal_under_another_name_passes_only_where_the_model_refuses(place, status):
+def test_a_rejection_under_another_name_passes_only_where_the_model_refuses(place, status):
     assert judge_both(Shelf, fail("get", place, "NotFound", PUT)) == status
 
 
-def test_a_failure_is_no_refusal_if_the_method_has_none():
+def test_a_failure_is_no_rejection_if_the_method_has_none():
     assert judge_both(Rooms, fail("guest", 1, "Resigned", BOOK)) == "valid"
     assert judge_both(Rooms, fail("book", (2, "bob"), "Resigned", BOOK, ("book", (1, "bob"), Taken))) == "unknown"
 
 
-def test_a_refusal_of_a_library_casts_a_doubt_although_the_history_is_too_short_for_it():
+def test_a_rejection_of_a_library_casts_a_doubt_although_the_history_is_too_short_for_it():
     class Tray:
         def __init__(self):
             self.items = queue.Queue(9)

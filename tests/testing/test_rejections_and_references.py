@@ -1,4 +1,4 @@
-"""A machine's report gives no advice that hides a refusal, and its program is Python."""
+"""A machine's report gives no advice that hides a rejection, and its program is Python."""
 
 import pytest
 from hypothesis import Phase, settings
@@ -57,7 +57,7 @@ def test_only_an_outcome_that_faults_can_cause_may_be_suppressed(name, advises_t
         Careless.TestCase("runTest").runTest()
     note = raised.value.__notes__[0]
     assert ("suppress" in note) == advises_to_suppress
-    assert ("declared refusal NoSeatError" in note) != advises_to_suppress
+    assert ("rejection NoSeatError" in note) != advises_to_suppress
 
 
 def test_a_program_with_earlier_results_rebuilds_its_actions():

@@ -20,7 +20,7 @@ from msgspec.structs import replace
 from .history import Complete, Event, History, Operation, Outcome, Value, equal_with_types
 from .specification import SpecificationError
 
-__all__ = ["ATTEMPTS", "REJECTED", "RETURNS", "doubt_about", "refused", "reject_if_false", "with_refusals"]
+__all__ = ["ATTEMPTS", "REJECTED", "RETURNS", "doubt_about", "reject_if_false", "rejected", "with_rejections"]
 
 ATTEMPTS = frozenset({"acquire", "cas", "release", "renew"})
 """Functions that can be rejected.  For these, `ok` should mean that the attempt succeeded."""
@@ -29,15 +29,15 @@ REJECTED = "its result says that it was rejected"
 """The error of an attempt that ended `ok` without an effect."""
 
 RETURNS = {
-    "changed": "whether it changed anything, or how many rows: false or 0 if it was refused",
-    "old": "the value before the call: refused if it is not the expected value",
-    "new": "the value after the call: refused if it is not the new value",
-    "nothing": "something else, such as a version, which does not say that it was refused",
+    "changed": "whether it changed anything, or how many rows: false or 0 if it was rejected",
+    "old": "the value before the call: rejected if it is not the expected value",
+    "new": "the value after the call: rejected if it is not the new value",
+    "nothing": "something else, such as a version, which does not say that it was rejected",
 }
 """The conventions for the result of a cas, each with its description for users."""
 
 
-def refused(operations: Sequence[Operation], attempts: AbstractSet[str] = ATTEMPTS, *, returns: str = "") -> Sequence[Operation]:
+def rejected(operations: Sequence[Operation], attempts: AbstractSet[str] = ATTEMPTS, *, returns: str = "") -> Sequence[Operation]:
     """Return the operations with each rejected attempt changed to `fail`.  `returns` is a key of `RETURNS`, or empty to infer it.
 
     Raises:
@@ -73,7 +73,7 @@ def _has_answer(one: Operation) -> bool:
     return not (one.function == "cas" and _has_key(one.argument) and equal_with_types(one.result, one.argument[1]))
 
 
-def with_refusals(history: History) -> tuple[History, int]:
+def with_rejections(history: History) -> tuple[History, int]:
     """Return the history with rejected attempts changed to `fail`, and their number.
 
     If the cas convention is ambiguous, only a result of false counts as a rejection.
@@ -177,7 +177,7 @@ def _infer_rejected(swaps: Sequence[_CompareAndSet], operations: Sequence[Operat
     if not doubtful:
         return found[0]
     swap = next(one for one in swaps if one.operation.id in doubtful)
-    what = f"{swap.operation.called()} of {swap.operation.who} may have been refused or not, because cas results are ambiguous"
+    what = f"{swap.operation.called()} of {swap.operation.who} may have been rejected or not, because cas results are ambiguous"
     options = " or ".join(f"cas-returns={returns} ({RETURNS[returns].partition(':')[0]})" for returns in conventions)
     raise SpecificationError(f"{what}: set the option {options}").about(swap.operation)
 

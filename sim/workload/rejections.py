@@ -1,4 +1,4 @@
-"""Copy the exception with which an operation has refused a call, for the script or the rule that made the call.
+"""Copy the exception with which an operation has rejected a call, for the script or the rule that made the call.
 
 The original must not outlive its operation.  Its traceback or an attribute could keep a connection open, and the replay would differ.
 """
@@ -14,13 +14,13 @@ from typing import Any
 from ...properties.values import CopyError, restore, take_snapshot
 from ..scenario import Failed
 
-__all__ = ["copy_refusal"]
+__all__ = ["copy_rejection"]
 
 
-def copy_refusal(error: Exception) -> Exception:
+def copy_rejection(error: Exception) -> Exception:
     """Return a copy that handlers of its class and of `Failed` both catch.  An attribute that cannot be copied is left out."""
     try:
-        refusal = _allocate(error)
+        rejection = _allocate(error)
     except TypeError:  # a class of an extension module may allow no subclass
         return _copy_whole(error)
     arguments = []
@@ -29,16 +29,16 @@ def copy_refusal(error: Exception) -> Exception:
             arguments.append(_copy(argument))
         except Exception:  # noqa: BLE001  # the user's `__deepcopy__` may raise anything
             arguments.append(f"<{type(argument).__name__}>")
-    object.__setattr__(refusal, "args", tuple(arguments))
+    object.__setattr__(rejection, "args", tuple(arguments))
     for name, value in vars(error).items():
         with suppress(Exception):
-            vars(refusal)[name] = _copy(value)
+            vars(rejection)[name] = _copy(value)
     for base in type(error).__mro__:
         for member in vars(base).values():
             if type(member) is MemberDescriptorType:  # a slot, such as `errno`
                 with suppress(Exception):
-                    _copy_slot(member, error, refusal)
-    return refusal
+                    _copy_slot(member, error, rejection)
+    return rejection
 
 
 def _allocate(error: Exception) -> Exception:
@@ -64,10 +64,10 @@ def _copy_whole(error: Exception) -> Exception:
     return Failed(f"{type(error).__name__}: {error}")
 
 
-def _copy_slot(slot: Any, error: Exception, refusal: Exception) -> None:
+def _copy_slot(slot: Any, error: Exception, rejection: Exception) -> None:
     value = slot.__get__(error)
     if value is not None or slot.__objclass__.__module__ != "builtins":  # `OSError` prints a `filename` that is set to None
-        slot.__set__(refusal, _copy(value))
+        slot.__set__(rejection, _copy(value))
 
 
 def _copy(value: object) -> object:
