@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import warnings
 
-from ..explore.explain.questions.question import Question, QuestionError, WriteRow
+from ..explore.explain.questions.question import Question, QuestionError
 from ..explore.explain.questions.writes import answer_writes
 from ..explore.explain.recording import observe_run
 from ..properties.history import Value
+from ..report.answers.rows import WriteRow
 from ..sim.record import Record
 from ..sim.rerun import Observer, describe_mismatch
 from ..sim.scenario import Scenario

@@ -6,7 +6,7 @@ valid UTF-8 with a bounded length and masked secrets.  The caller escapes it for
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import cast
 
 from ..properties._secrets.masking import LONGEST_SECRET, mask, mask_ends, note_variable
@@ -26,6 +26,7 @@ __all__ = [
     "clean",
     "clean_rows",
     "connection_fault_text",
+    "describe_loss",
     "describe_process_call",
     "duration",
     "event_text",
@@ -36,12 +37,12 @@ __all__ = [
     "instant",
     "kept_text",
     "link_pairs",
+    "list_paths",
     "loss_text",
     "message_name",
     "name_caller",
     "process_name",
     "result_text",
-    "reword_loss",
     "seconds",
     "short",
     "value_text",
@@ -63,13 +64,11 @@ _LOSS_WORDS = {
 }
 
 
-def reword_loss(text: str) -> str:
-    """Replace the trace's codes at the end of a phrase such as `lost (cut, dead)` with plain words.  JSON keeps the codes."""
-    start, bracket, codes = text.rpartition(" (")
-    if not bracket or not codes.endswith(")"):
-        return text
-    words = [_LOSS_WORDS.get(code, code) for code in codes[:-1].split(", ")]
-    return f"{start} ({', '.join(words)})"
+def describe_loss(codes: Sequence[str], *, is_worded: bool = True) -> str:
+    """Describe the loss of a message, given the trace's codes for its reasons: `lost (partitioned, host down)`."""
+    if list(codes) == ["lost"]:
+        return "lost"
+    return f"lost ({', '.join(_LOSS_WORDS.get(code, code) if is_worded else code for code in codes)})"
 
 
 def seconds(time: float) -> str:
@@ -230,6 +229,11 @@ def connection_fault_text(event: TraceEvent) -> str:
     if event.kind == "connection-drop":
         return f"{subject} is dropped silently"
     return f"{subject} is reset, and {peer} is not notified" if event.detail.get("half_open") else f"{subject} is reset"
+
+
+def list_paths(event: TraceEvent) -> list[str]:
+    """Return the path of a disk operation, or the old and the new one of a rename.  The stored format of traces has them in one field."""
+    return str(event.detail["path"]).split(" -> ")
 
 
 def process_name(number: int) -> str:

@@ -11,11 +11,12 @@ from math import inf
 from ..explore.explain.questions.calls import answer_calls
 from ..explore.explain.questions.errors import answer_errors
 from ..explore.explain.questions.lines import answer_lines
-from ..explore.explain.questions.question import Answer, Question, QuestionError, describe_nearest
+from ..explore.explain.questions.question import Question, QuestionError, describe_nearest
 from ..explore.explain.questions.trace import answer_trace
 from ..explore.explain.questions.traffic import answer_traffic
 from ..explore.explain.questions.writes import answer_writes
 from ..report.answers.masking import mask_rows
+from ..report.answers.rows import Answer
 from ..report.failures.story import Story
 from ..report.run_secrets import note_run_secrets
 from ..sim.base.run_options import Horizon, RunOptions

@@ -108,7 +108,7 @@ def test_a_story_whose_recording_is_abandoned_keeps_its_events(monkeypatch):
         signals.append("Ctrl-C")
         raise RunAbandoned
 
-    monkeypatch.setattr(build, "record_changes", abandon)
+    monkeypatch.setattr(build, "trace_run", abandon)
     assert failure.explain_failure(run(LOST, Forgetful), Forgetful, lambda: bool(signals)).story.rows
     assert signals
 

@@ -22,6 +22,7 @@ from killpoint.properties import Linearizable, NoDuplicates, Register
 from killpoint.properties._secrets.masking import mask
 from killpoint.report.failures.actions import add_actions
 from killpoint.report.failures.fitting import wrap_line
+from killpoint.report.failures.requests_html import split_trees
 from killpoint.report.failures.sections import fit_violation
 from killpoint.report.failures.story import Story
 from killpoint.report.failures.timeline import fit_timeline
@@ -186,8 +187,8 @@ def test_a_function_of_the_restart_is_named_and_an_expected_timeout_is_not():
             assert await client.request("db", None, timeout=1)
 
     report = explain(Restarting, KILL, Call(2.0, "c1", "read", {}))
-    [restart] = [row for row in report.story.requests if row.text == "restarts"]
-    assert any(name.endswith(".recover") for name in restart.functions)
+    [restart] = [tree for tree in split_trees(report.story.requests) if tree[0].text == "restarts"]
+    assert any(row.source.function == "recover" for row in restart if row.kind == "function")
     assert not report.story.exceptions
 
 

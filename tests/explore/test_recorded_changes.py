@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from fractions import Fraction
+from math import inf
 from pathlib import Path
 from random import Random
 from uuid import UUID
@@ -20,9 +21,11 @@ import pytest
 import trio
 
 from killpoint import Inject, Scenario, Schedule, faults, operation
-from killpoint.explore.explain.changes import describe_change, record_changes
 from killpoint.explore.explain.changes.places import Layouts
-from killpoint.explore.explain.changes.snapshots import Copier
+from killpoint.explore.explain.changes.snapshots import Copier, describe_change
+from killpoint.explore.explain.story.traced_run import trace_run
+from killpoint.explore.explain.table import budget
+from killpoint.explore.explain.table.events import Change
 from killpoint.sim.session import run
 
 
@@ -30,13 +33,17 @@ class Name(str):
     __slots__ = ()
 
 
-def record(program, actions=(), **options):
+def trace(first, scenario):
+    return trace_run(first, scenario, inf, lambda: False).table
+
+
+def record(program, actions=()):
     scenario = type("Recorded", (Scenario,), {"hosts": {"n1": program}, "run_for": 12.0})
-    return record_changes(run(Schedule("recorded", 0, actions, budget="unlimited"), scenario), scenario, **options)
+    return trace(run(Schedule("recorded", 0, actions, budget="unlimited"), scenario), scenario)
 
 
 def list_rows(recording):
-    return [describe_change(each.name, each.old, each.new) for each in recording.changes if not each.initial]
+    return [describe_change(each.name, each.old, each.new) for each in recording.select(Change) if not each.initial]
 
 
 MAKERS = (
@@ -197,7 +204,9 @@ def test_standard_containers_are_followed_in_place():
 @pytest.mark.smoke("even")
 @pytest.mark.slow
 @pytest.mark.parametrize("costs", [[0] * 1000, [0] * 850 + [60] * 150, [0] * 970 + [9000] + [0] * 29], ids=["even", "rising", "spike"])
-def test_a_long_run_is_recorded_around_its_fault_and_at_its_end(costs):
+def test_a_long_run_is_recorded_around_its_fault_and_at_its_end(monkeypatch, costs):
+    monkeypatch.setattr(budget, "WORK", 6_000)
+
     async def program(host):
         count = 0
         for cost in costs:
@@ -208,8 +217,8 @@ def test_a_long_run_is_recorded_around_its_fault_and_at_its_end(costs):
             host.observe(count=count)
         raise ValueError("too many")
 
-    recording = record(program, (Inject(5.0, faults.Pause(target="n1", duration=0.05)),), limit=20_000)
-    counts = [change.new for change in recording.changes if not change.initial]
+    recording = record(program, (Inject(5.0, faults.Pause(target="n1", duration=0.05)),))
+    counts = [change.new for change in recording.select(Change) if not change.initial]
     assert {495, 505, 995, 1000} <= set(counts)
     assert counts == sorted(set(counts))
     assert recording.skipped
@@ -229,7 +238,7 @@ def test_recording_does_not_probe_for_hangs():
             await client.request("n1", "ping", timeout=1.0)
 
     first = run(Schedule("echo", 0, (Inject(0.1, faults.Kill("n1", duration=0.1)),)), Echo)
-    again = record_changes(first, Echo).record
+    again = trace(first, Echo).record
     assert again.verdicts == first.verdicts
     assert "NoHang" in first.judged
     assert "NoHang" not in again.judged

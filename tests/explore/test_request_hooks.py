@@ -13,10 +13,10 @@ from unittest.mock import Mock
 
 import pytest
 
-from killpoint.explore.explain.spans import causes
-from killpoint.explore.explain.spans.causes import Causes
+from killpoint.explore.explain.table import causes
+from killpoint.explore.explain.table.causes import Causes
 
-HOOKS = Causes(Mock(), Mock())._list_hooks()
+HOOKS = Causes(Mock(), Mock(), Mock())._list_hooks()
 
 
 def find_calls(source):

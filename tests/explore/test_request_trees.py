@@ -10,6 +10,7 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from itertools import dropwhile, islice, takewhile
 
 import pytest
 import trio
@@ -18,9 +19,10 @@ import killpoint
 from killpoint import KeyTheft, Scenario, faults, operation, unique
 from killpoint.cli import main
 from killpoint.explore.explain.failure import explain_failure
-from killpoint.explore.explain.spans import recorder
+from killpoint.explore.explain.table import budget
 from killpoint.explore.explain.wrong_answer import find_wrong_answer
 from killpoint.properties import KeyValue, Linearizable, Register, RevocationEnforced
+from killpoint.report.answers.text import describe_step
 from killpoint.report.failures.eliding import shorten_apart
 from killpoint.report.failures.timeline_html import failure_html
 from killpoint.sim import codec
@@ -43,9 +45,19 @@ def explain(scenario, *actions):
     return report
 
 
+def list_requests(story):
+    return [row for row in story.requests if row.kind in ("call", "request")]
+
+
+def list_steps(story, text):
+    """Return the rows below the only call or request with a text."""
+    [row] = [row for row in list_requests(story) if text in row.text and (row.kind == "request" or text == row.text)]
+    later = dropwhile(lambda each: each is not row, story.requests)
+    return list(takewhile(lambda each: each.depth > row.depth, islice(later, 1, None)))
+
+
 def list_functions(story, text):
-    [row] = [row for row in story.requests if row.kind == "request" and text in row.text]
-    return {name.rpartition(".")[2] for name in row.functions}
+    return {row.source.function for row in list_steps(story, text) if row.kind == "function"}
 
 
 def forget(value):
@@ -214,7 +226,7 @@ def test_a_read_from_a_socket_belongs_to_its_write(program):
     story = explain(with_host(program, Lines)).story
     assert list_functions(story, "7001") & {"forget", "look_up"} == {"forget"}
     assert list_functions(story, "get") & {"forget", "look_up"} == {"look_up"}
-    assert [row.outcome for row in story.requests if row.depth] == ['-> "stored 7001"', "-> null"]
+    assert [row.outcome for row in story.requests if row.kind == "request"] == ['-> "stored 7001"', "-> null"]
 
 
 def test_a_datagram_is_paired_with_its_answer():
@@ -232,7 +244,7 @@ def test_a_datagram_is_paired_with_its_answer():
 
     story = explain(with_host(listen, Lines, ask=ask)).story
     assert "forget" in list_functions(story, "7001")
-    assert story.requests[-1].outcome == "-> null"
+    assert list_requests(story)[-1].outcome == "-> null"
 
 
 def test_a_call_that_reads_the_answer_to_another_says_so():
@@ -262,8 +274,8 @@ def test_a_call_that_reads_the_answer_to_another_says_so():
             return ask(client, "get", 1)
 
     story = explain(Reusing, WRITE_AND_READ[0], Call(0.5, "c1", "read", {})).story
-    [read] = [row for row in story.requests if row.text == "read()"]
-    assert read.remark == 'reads "stored 7001", the answer to 7001 of 0.102 s'
+    [read] = [row for row in list_steps(story, "read()") if row.kind == "read"]
+    assert read.text == 'reads "stored 7001", the answer to 7001 of 0.102 s'
 
 
 async def replica(host):
@@ -286,15 +298,15 @@ class Replicated(Box):
     tolerates = 1
 
 
-def test_equal_rows_are_joined_and_a_loss_is_shown():
+def test_a_tree_has_the_requests_of_a_request_with_their_losses():
     story = explain(Replicated, Inject(0.05, faults.Kill("r3", duration=2)), *WRITE_AND_READ).story
-    rows = [(row.host, *row.others, row.outcome, row.functions) for row in story.requests if row.depth == 2]
-    assert rows == [("r1", "r2", "-> 'stored 7001'", ("replica", "forget")), ("r3", "lost (host down)", ())]
+    rows = [(row.host, row.outcome) for row in story.requests if row.sender == "db"]
+    assert rows == [("r1", "-> 'stored 7001'"), ("r2", "-> 'stored 7001'"), ("r3", "lost (host down)")]
 
 
 def test_a_request_that_arrives_during_a_recovery_has_its_functions():
     story = explain(Replicated, WRITE_AND_READ[0], Inject(0.4, faults.Kill("db", duration=0.1005)), WRITE_AND_READ[1]).story
-    [answer] = [step for row in story.requests if row.text == "'get'" for step in row.steps if step.kind == "answer"]
+    [answer] = [step for step in list_steps(story, "'get'") if step.kind == "answer"]
     assert answer.text == "answers c2 None"
 
 
@@ -326,8 +338,7 @@ def test_a_background_change_that_a_request_reads_gets_a_row():
             await host.request("db", "tick", timeout=1)
 
     story = explain(type("Expiring", (Box,), {"hosts": {"db": cache, "clock": ticker}})).story
-    [row] = [row for row in story.requests if row.sender == "clock"]
-    assert row.remark == "db: table loses {'value': 7001}"
+    assert "table loses {'value': 7001}" in [row.text for row in list_steps(story, "tick")]
     assert "expire" in list_functions(story, "tick")
     assert f"Left out: {story.other_requests} other requests." in failure_html(story)
 
@@ -356,7 +367,7 @@ def test_a_forgery_shows_the_revocation_on_the_accepting_host():
             await host.request(revoker, ("revoke", key), timeout=1)
 
     report = explain(Gates, Inject(0.1, faults.CompromiseKey("key", duration=0.1)))
-    rows = [(row.host, row.text, row.outcome) for row in report.story.requests]
+    rows = [(row.host, row.text, row.outcome) for row in list_requests(report.story)]
     assert ("g1", "('revoke', 'k1')", "-> True") in rows
     assert rows[-1] == ("g1", "('check', 'k1')", "-> True")
     assert find_wrong_answer(report.record).host == "g1"
@@ -368,6 +379,8 @@ async def journal(host):
         message = await host.receive()
         counts["requests"] += 1
         await host.disk.append("log", b"<b>")
+        with suppress(ValueError):
+            int("none")
         message.reply(log_in("hunter2-Xk29fjq81Lm", "<i>"))
 
 
@@ -408,9 +421,9 @@ def test_the_command_prints_typed_rows(tmp_path, capsys):
 
 
 def test_a_request_whose_steps_exceed_the_limit_says_so(monkeypatch):
-    monkeypatch.setattr(recorder, "_WORK", 30)
+    monkeypatch.setattr(budget, "WORK", 5)
     story = explain(Journal).story
-    assert story.requests[-1].outcome == "-> None"
+    assert list_requests(story)[-1].outcome == "-> None"
     assert "some requests lack their functions" in story.request_notes[0]
 
 
@@ -473,7 +486,7 @@ def test_a_call_that_ends_after_the_violation_is_not_said_to_hang():
                 nursery.start_soon(handle, await host.receive())
 
     story = explain(with_host(slow), WRITE_AND_READ[0], Call(0.4, "c1", "write", {"value": 7002}), WRITE_AND_READ[1]).story
-    rows = [row for row in story.requests if "7002" in row.text]
+    rows = [row for row in list_requests(story) if "7002" in row.text]
     assert [row.outcome for row in rows] == ["has not ended yet", "no answer yet"]
     assert "did not end" not in repr(rows)
 
@@ -487,8 +500,33 @@ def test_joined_rows_do_not_spread_the_requests_of_one_host_over_all():
             message.reply(None)
 
     explained = play(type("Repeating", (Box,), {"hosts": {**Replicated.hosts, "db": repeating}})).explain()
-    assert [(row.host, row.others, row.count) for row in explained.story.requests if row.depth == 2] == [("r1", ("r2",), 4)]
-    assert "on r1: replica, forget" in explained._repr_html_()
+    assert [(row.host, row.count) for row in explained.story.requests if row.sender == "db"] == [("r1", 3), ("r2", 1)]
+    assert "(3 in all)" in explained._repr_html_()
+
+
+def test_the_trees_of_a_story_are_the_answer_to_trace():
+    played = play(Journal)
+    assert [describe_step(row) for row in played.explain().story.requests] == [row["step"] for row in played.ask("trace")]
+
+
+def test_a_request_keeps_the_requests_that_follow_its_first_steps():
+    async def busy(host):
+        while True:
+            message = await host.receive()
+            for number in range(100):
+                forget(number)
+            message.reply(await host.request("r1", "late", timeout=1) and None)
+
+    rows = explain(type("Busy", (Box,), {"hosts": {"db": busy, "r1": replica}})).story.requests
+    assert [row.text for row in rows if row.kind == "remark" or row.sender == "db"] == ["... more steps", "'late'"] * 2
+
+
+@pytest.mark.parametrize("question", [("calls", "log_in"), ("lines", "log_in"), ("writes", "log"), ("errors",)])
+def test_every_question_gives_the_request_that_caused_a_row(tmp_path, capsys, question):
+    codec.write(tmp_path / "run.json", Schedule(f"{__file__}:Journal", 1, WRITE_AND_READ))
+    assert main(["ask", str(tmp_path / "run.json"), *question, "--json"]) == 0
+    first = json.loads(capsys.readouterr().out)["rows"][0]
+    assert first["cause"] == next(event.index for event in play(Journal).record.trace if event.kind == "send")
 
 
 def test_a_refused_reply_is_not_the_answer():

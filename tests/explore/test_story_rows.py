@@ -3,13 +3,17 @@
 import linecache
 import sys
 import threading
+from math import inf
 
 import pytest
 import trio
 
 from killpoint import Boundary, Call, Inject, Scenario, Schedule, Unknown, faults, operation, unique
-from killpoint.explore.explain.changes import record_changes
+from killpoint.explore.explain.changes.tracer import Tracer
 from killpoint.explore.explain.story import build_story
+from killpoint.explore.explain.story.traced_run import trace_run
+from killpoint.explore.explain.table import budget
+from killpoint.explore.explain.table.events import Change
 from killpoint.properties import Durable, Progress
 from killpoint.report.failures.story import Story, StoryRow
 from killpoint.report.failures.timeline import fit_timeline
@@ -178,8 +182,22 @@ def test_a_run_that_observing_changes_is_shown_by_its_events():
     assert not any(row.stack for row in story.rows)
 
 
-def test_a_recording_reports_its_limit():
-    assert record_changes(*fail(keep_in_local), limit=10).stopped_at == 0
+def test_one_traced_run_gives_the_changes_the_decisions_and_the_trees(monkeypatch):
+    record, scenario = fail(write_and_count, 7001)
+    runs, trace = [], Tracer.run
+    monkeypatch.setattr(Tracer, "run", lambda *given: runs.append(type(given[1]).__name__) or trace(*given))
+    story = build_story(record, scenario)
+    assert [name for name in runs if name != "_Restorer"] == ["StoryRecorder"]
+    assert {"change", "decision", "disk", "request"} <= {row.kind for row in story.rows}
+    assert {"change", "disk", "request"} <= {row.kind for row in story.requests}
+
+
+def test_every_change_and_decision_has_its_cause():
+    rows = build_story(*fail(write_and_count), limit=None).rows
+    requests = {row.index for row in rows if row.kind == "request"}
+    causes = [row.cause for row in rows if row.kind in ("change", "decision") and row.host == "n1"]
+    assert len(causes) > 3
+    assert set(causes) == requests
 
 
 def test_the_violation_is_the_last_row_to_be_dropped():
@@ -204,7 +222,9 @@ def test_the_change_of_another_thread_is_shown_before_a_crash():
 
 
 @pytest.mark.medium
-def test_a_long_run_is_recorded_at_its_start_and_its_end():
+def test_a_long_run_is_recorded_at_its_start_and_its_end(monkeypatch):
+    monkeypatch.setattr(budget, "WORK", 8_000)
+
     def program(host):
         store = Store()
         for _ in range(1000):
@@ -215,8 +235,8 @@ def test_a_long_run_is_recorded_at_its_start_and_its_end():
     class Long(Scenario):
         hosts = {"n1": program}  # noqa: RUF012
 
-    recording = record_changes(run(Schedule("long", seed=0), Long), Long, limit=20_000, reach=1000)
-    counts = [change.new for change in recording.changes if change.variable == "Store.count"]
+    recording = trace_run(run(Schedule("long", seed=0), Long), Long, inf, lambda: False).table
+    counts = [change.new for change in recording.select(Change) if change.variable == "Store.count"]
     assert {1, 1000} <= set(counts)
     assert 500 not in counts
     assert 500 in recording.skipped

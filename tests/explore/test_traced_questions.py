@@ -14,8 +14,9 @@ from killpoint import Call, Inject, Scenario, Schedule, Unknown, faults, operati
 from killpoint.explore.explain.questions.calls import answer_calls
 from killpoint.explore.explain.questions.errors import answer_errors
 from killpoint.explore.explain.questions.lines import answer_lines
-from killpoint.explore.explain.questions.question import CallRow, Question, QuestionError
+from killpoint.explore.explain.questions.question import Question, QuestionError
 from killpoint.explore.explain.questions.writes import answer_writes
+from killpoint.report.answers.rows import CallRow
 from killpoint.sim.session import run
 
 ANSWERS = {"calls": answer_calls, "lines": answer_lines, "writes": answer_writes, "errors": answer_errors}

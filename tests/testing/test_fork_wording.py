@@ -7,7 +7,7 @@ import pytest
 from killpoint import Cluster, Scenario, faults, operation, unique
 from killpoint.properties import Agreement
 from killpoint.report.campaigns.stats import Tally
-from killpoint.report.formatting import reword_loss
+from killpoint.report.formatting import describe_loss
 from killpoint.report.text import strike_text
 from killpoint.testing.errors import PropertyFailedError
 
@@ -70,7 +70,7 @@ def test_a_second_twin_is_not_blamed_on_the_quorum(cluster):
 
 
 def test_a_message_to_the_other_side_is_explained():
-    assert reword_loss("lost (apart)") == "lost (linked to the other copy)"
+    assert describe_loss(["apart"]) == "lost (linked to the other copy)"
 
 
 def find_remedy(code, **counts):

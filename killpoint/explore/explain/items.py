@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Hashable, Iterable, Iterator, Sequence
+from collections.abc import Hashable, Sequence
 from dataclasses import dataclass, field
 
 from msgspec.structs import replace
@@ -21,8 +21,9 @@ from ...sim.scenario.unique_values import map_unique
 from ...sim.schedule import Call, Schedule
 from ..shrink.unroll import unroll_all
 from .changes.places import Layouts
-from .changes.recorder import Change, ChangeRecorder, Effect, Output, Recording
 from .changes.snapshots import Copier, list_leaves
+from .table.events import Change, Effect, Output, Table
+from .table.functions import TrialRecorder
 
 __all__ = ["OFFSET", "Items", "count_words", "enlarge_values", "find_items", "follow_items", "is_small", "list_lost_items"]
 
@@ -131,21 +132,21 @@ def list_lost_items(record: Record) -> list[int | str]:
     return [item for item in items if (passed[item] or returned[str(item)]) == 1]
 
 
-def follow_items(items: Items, recording: Recording, scenario: type[Scenario], recorder: ChangeRecorder | None) -> None:
+def follow_items(items: Items, table: Table, scenario: type[Scenario], recorder: TrialRecorder | None) -> None:
     """Fill `items.moves`.  Small integers cost one run with `recorder`, and are not followed without it."""
     small = [item for item in items.values if isinstance(item, int) and is_small(item)]
     others = [item for item in (*items.values, *items.keys) if not is_small(item)]
-    items.moves = {place: _count_moves(effect, others) for place, effect in enumerate(recording.effects)}
+    items.moves = {effect.position: _count_moves(effect, others) for effect in table.list_effects()}
     if not small or recorder is None:
         return
-    marked = _record_with_large_values(recording.record, scenario, small, recorder)
+    marked = _record_with_large_values(table.record, scenario, small, recorder)
     if marked is None:
         return
     large = [item + OFFSET for item in small]
-    twins = dict(zip(_identify(marked.effects), marked.effects, strict=True))
-    for place, key in enumerate(_identify(recording.effects)):
-        if key in twins:
-            items.moves[place].update({int(item) - OFFSET: count for item, count in _count_moves(twins[key], large).items()})
+    twins, gaps = _identify(marked), table.skipped | marked.skipped
+    for key, effect in _identify(table).items():
+        if key in twins and effect.index not in gaps:
+            items.moves[effect.position].update({int(item) - OFFSET: count for item, count in _count_moves(twins[key], large).items()})
 
 
 def enlarge_values(schedule: Schedule, scenario: type[Scenario]) -> tuple[Schedule, set[int]]:
@@ -170,7 +171,7 @@ def enlarge_values(schedule: Schedule, scenario: type[Scenario]) -> tuple[Schedu
     return schedule.replace(actions=tuple(actions)), changed
 
 
-def _record_with_large_values(record: Record, scenario: type[Scenario], small: list[int], recorder: ChangeRecorder) -> Recording | None:
+def _record_with_large_values(record: Record, scenario: type[Scenario], small: list[int], recorder: TrialRecorder) -> Table | None:
     """Record a run after `enlarge_values`.  Return None if the run takes another course."""
     schedule, changed = enlarge_values(unroll_all(record, scenario), scenario)
     if changed.isdisjoint(small):
@@ -185,13 +186,15 @@ def _outline(record: Record) -> list[tuple[str, str | None]]:
     return [(event.kind, event.host) for event in record.trace or ()]
 
 
-def _identify(effects: Iterable[Effect]) -> Iterator[Hashable]:
-    """Yield a key for each effect that is the same in both runs."""
+def _identify(table: Table) -> dict[Hashable, Effect]:
+    """Return the changes and the outputs by keys that are the same in both runs."""
+    effects: dict[Hashable, Effect] = {output.index: output for output in table.select(Output)}
     seen: Counter[Hashable] = Counter()
-    for effect in effects:
-        key = effect.index, effect.stack[:1], effect.name if isinstance(effect, Change) else type(effect)
+    for change in table.select(Change):
+        key = change.index, change.stack[:1], change.name
         seen[key] += 1
-        yield key, seen[key]
+        effects[key, seen[key]] = change
+    return effects
 
 
 def _count_moves(effect: Effect, items: list[int] | list[int | str]) -> dict[int | str, int]:

@@ -31,6 +31,8 @@ class CallRow:
     """The number of similar calls that the row stands for."""
     hidden: int = 0
     """The number of calls inside this one that are not shown."""
+    cause: int | None = None
+    """The trace event of the call, request or start for which the host worked."""
 
 
 @dataclass(slots=True)
@@ -64,6 +66,8 @@ class WriteRow:
     """The object whose attribute changed, as in `<Waiter 3>`."""
     index: int = 0
     """The position in the trace."""
+    cause: int | None = None
+    """The trace event of the call, request or start for which the host worked."""
 
 
 @dataclass(slots=True)
@@ -89,6 +93,8 @@ class ErrorRow:
     handlers: tuple[Handler, ...] = ()
     """The places that it reached, in order.  It ended at the last."""
     count: int = 1
+    cause: int | None = None
+    """The trace event of the call, request or start for which the host worked."""
 
 
 @dataclass(slots=True)
@@ -105,6 +111,8 @@ class TrafficRow:
     connection: int | None = None
     size: int | None = None
     data: bytes | None = None
+    fate: str = ""
+    """The state in plain words, without the codes of the trace."""
 
 
 AnswerRow = CallRow | LineRow | WriteRow | ErrorRow | TrafficRow | TraceRow

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from ...properties._support.phrases import escape_unprintable
 from ..failures.story import SourceLine
-from ..formatting import format_count, reword_loss, short
+from ..formatting import format_count, short
 from .rows import AnswerRow, CallRow, ErrorRow, LineRow, TraceRow, TrafficRow, WriteRow
 
 __all__ = ["describe_call", "describe_handlers", "describe_outcome", "describe_step", "format_rows", "format_values"]
@@ -159,7 +159,7 @@ def _format_traffic(row: TrafficRow, room: int | None) -> list[str]:
         start += f"({row.kind}) "
     facts = [] if row.size is None else [format_count(row.size, "byte")]
     if row.state:
-        facts.append(reword_loss(row.state))
+        facts.append(row.fate)
     if row.arrived is not None and (room is None or row.arrived - row.time > _LATE):
         facts.append(f"arrived at {row.arrived:.6f}")
     end = f"  [{', '.join(facts)}]" if facts else ""

@@ -14,7 +14,7 @@ from operator import itemgetter
 from ...properties._secrets.masking import LONGEST_SECRET, mask, mask_bytes
 from ...properties.rendering import render
 from ...sim.recording.trace import ServerSegment, TracedEnding, TracedSegment, TraceEvent
-from ..formatting import CONNECTION_FAULTS, connection_fault_text, format_count
+from ..formatting import CONNECTION_FAULTS, connection_fault_text, describe_loss, format_count
 from ..payloads import read_payload, strip_interim
 from ..segments import label_segment, segment_of
 from ..wire.connections import Connection, read_connections
@@ -91,7 +91,7 @@ def read_traffic(
     for message in messages[: limit or None]:
         row = message.row
         if message.send is not None:
-            row.state, row.arrived = _describe_fate(message.fates)
+            _describe_fate(row, message.fates)
             _decode(message, message.send, servers.get(message.send.index), full=full)
         if not full and len(row.text) > _LONGEST:
             row.text = row.text[:_LONGEST] + "\u2026"
@@ -109,7 +109,7 @@ def read_sends(events: Sequence[TraceEvent]) -> Callable[[int], TrafficRow | Non
         if message is None or message.send is None:
             return None
         if not message.row.state:
-            message.row.state, message.row.arrived = _describe_fate(message.fates)
+            _describe_fate(message.row, message.fates)
             _decode(message, message.send, servers.get(message.send.index), full=False)
         return message.row
 
@@ -211,17 +211,22 @@ class _Reader:
             self.messages.append(message)
 
 
-def _describe_fate(fates: Sequence[Sequence[TraceEvent]]) -> tuple[str, float | None]:
-    """Return the state of a message, and the time at which all of it had reached the receiver's host."""
+def _describe_fate(row: TrafficRow, fates: Sequence[Sequence[TraceEvent]]) -> None:
+    """Set the state and the fate of a message, and the time at which all of it had reached the receiver's host."""
     arrivals = [[event.time for event in fate if event.kind == "deliver"] for fate in fates]
-    reasons = ", ".join(dict.fromkeys(str(event.detail["why"]) for fate in fates for event in fate if event.kind == "drop"))
-    loss = "lost" if reasons == "lost" else f"lost ({reasons})"
-    if not all(arrivals):
-        state = loss if reasons else "in flight"
-        return f"partly {state}" if any(arrivals) else state, None
+    codes = list(dict.fromkeys(str(event.detail["why"]) for fate in fates for event in fate if event.kind == "drop"))
     copies = min(map(len, arrivals))
-    state = "delivered" if copies == 1 else f"delivered {copies} times"
-    return f"{state}, a copy {loss}" if reasons else state, max(times[0] for times in arrivals)
+    if copies:
+        row.arrived = max(times[0] for times in arrivals)
+        start = "delivered" if copies == 1 else f"delivered {copies} times"
+        start += ", a copy " if codes else ""
+    else:
+        start = "partly " if any(arrivals) else ""
+        start += "" if codes else "in flight"
+    row.state = row.fate = start
+    if codes:
+        row.state += describe_loss(codes, is_worded=False)
+        row.fate += describe_loss(codes)
 
 
 def _decode(message: _Message, send: TraceEvent, server: Connection | None, *, full: bool) -> None:

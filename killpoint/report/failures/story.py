@@ -16,7 +16,6 @@ __all__ = [
     "CodePlace",
     "ExecutedLine",
     "RaisedError",
-    "RequestRow",
     "SourceLine",
     "Story",
     "StoryRow",
@@ -118,19 +117,6 @@ class TraceRow:
     """The number of equal rows that it stands for."""
 
 
-@dataclass(slots=True, eq=False)
-class RequestRow(TraceRow):
-    """A call, a request or a start, with the `functions` that ran for it and its own `steps`."""
-
-    functions: tuple[str, ...] = ()
-    others: tuple[str, ...] = ()
-    """The other hosts that did the same."""
-    remark: str = ""
-    rank: int = 0
-    """The place of the row by importance, from 0."""
-    steps: tuple[TraceRow, ...] = ()
-
-
 class StoryRow(Struct, frozen=True):
     """A row of the timeline: an action of the schedule, or a **step** that a host took.
 
@@ -220,7 +206,7 @@ class Story(Struct, frozen=True):
     """The variables of the `assert` that crashed a host, with their values."""
     places: tuple[CodePlace, ...] = ()
     """The functions that raised, waited or were interrupted.  Their facts are certain, but none of them need be at fault."""
-    requests: tuple[RequestRow, ...] = ()
+    requests: tuple[TraceRow, ...] = ()
     """The request trees of the failure, each row before the rows below it."""
     other_requests: int = 0
     """The number of calls and requests that have no row."""

@@ -10,7 +10,7 @@ from ..page import asset
 from .places import place_lines
 from .requests_html import format_trees, split_trees
 from .source_html import escape_text, quote_stack
-from .story import ACTIONS, RequestRow, Story, StoryRow, locate_lines
+from .story import ACTIONS, Story, StoryRow, TraceRow, locate_lines
 from .timeline import describe_row, name_hosts
 
 __all__ = ["failure_html"]
@@ -38,10 +38,10 @@ def _is_extra(row: StoryRow) -> bool:
     return row.is_detail or row.rank > _OPEN_STEPS
 
 
-def _format_timeline(rows: Sequence[StoryRow], trees: Sequence[Sequence[RequestRow]]) -> str:
+def _format_timeline(rows: Sequence[StoryRow], trees: Sequence[Sequence[TraceRow]]) -> str:
     if not rows:
         return ""
-    by_call: dict[int | None, Sequence[RequestRow]] = {tree[0].operation: tree for tree in trees if tree[0].operation is not None}
+    by_call: dict[int | None, Sequence[TraceRow]] = {tree[0].operation: tree for tree in trees if tree[0].operation is not None}
     body = "".join(_format_row(rows, place, by_call.get(row.operation, ())) for place, row in enumerate(rows))
     extra = sum(map(_is_extra, rows))
     more = f' <label><input type="checkbox"> show {format_count(extra, "more step")}</label>' if extra else ""
@@ -51,7 +51,7 @@ def _format_timeline(rows: Sequence[StoryRow], trees: Sequence[Sequence[RequestR
     return f'<details open class="story-rows" style="{style}"><summary>Timeline{more}</summary>{body}</details>'
 
 
-def _format_row(rows: Sequence[StoryRow], place: int, tree: Sequence[RequestRow]) -> str:
+def _format_row(rows: Sequence[StoryRow], place: int, tree: Sequence[TraceRow]) -> str:
     """Return one row.  Only the row of a call has the steps within its tree, which would otherwise be repeated many times."""
     row = rows[place]
     events = " ".join(map(str, (row.index, *row.events)))

@@ -8,7 +8,7 @@ from killpoint.explore.explain.questions.calls import answer_calls
 from killpoint.explore.explain.questions.errors import answer_errors
 from killpoint.explore.explain.questions.lines import answer_lines
 from killpoint.explore.explain.questions.question import Question, QuestionError
-from killpoint.explore.explain.story.places import examine_code
+from killpoint.explore.explain.story import build_story
 from killpoint.report.answers.text import format_rows
 from killpoint.sim.session import run
 
@@ -107,7 +107,7 @@ def test_numbers_continue_after_a_kill(script):
 def test_the_exceptions_of_a_report_include_processes(script):
     scenario = declare({"a": script(f"{BANK}    pay(9); os._exit(1)")})
     record = run(Schedule("hosts", 0, ()), scenario)
-    story, _ = examine_code(record, scenario, float("inf"), lambda: False)
+    story = build_story(record, scenario)
     assert [error.kind for error in story.exceptions] == ["ValueError"]
 
 

@@ -183,6 +183,10 @@ class Tracer(Observer):
         self._hooks |= {id(code): hook for code, hook in hooks.items()}
         self._hooked_files |= {code.co_filename: is_module(code.co_filename, *CREATING_MODULES) for code in hooks}
 
+    def skip_packages(self) -> None:
+        """Trace only the user's own functions from now on."""
+        self._packages = False
+
     def guard(self, function: Callable[..., object], *arguments: object) -> None:
         """Call a function from the trace function of a hook.  An exception ends the tracing, and does not reach the host."""
         try:
@@ -277,7 +281,7 @@ class Tracer(Observer):
     def _enter(self, frame: FrameType) -> Any:
         code = frame.f_code
         function = self.functions.get(id(code))
-        if function is None and not self._is_traced(code.co_filename):
+        if (function is None or not self._packages) and not self._is_traced(code.co_filename):
             if code.co_filename in self._hooked_files and not self.is_over:
                 hook = self._hooks.get(id(code))
                 if hook is not None and self.world is not None and not self.world.stopped:

@@ -8,13 +8,15 @@ from dataclasses import dataclass, field
 from types import FrameType, TracebackType
 from typing import NamedTuple
 
+from ....report.answers.rows import Answer, CallRow
 from ....sim.recording.trace import TraceEvent
 from ....sim.scenario import Scenario
 from ....sim.schedule import Schedule
 from ..changes.snapshots import Node
 from ..changes.tracer import Call
-from .question import Answer, CallRow, Question
-from .traced import CallInquiry, SeenCall
+from ..table.events import SeenCall
+from .question import Question
+from .subjects import CallRecorder
 
 __all__ = ["answer_calls"]
 
@@ -43,10 +45,9 @@ class _Inside(NamedTuple):
     is_dropped: bool
 
 
-class _Calls(CallInquiry):
+class _Calls(CallRecorder):
     def __init__(self, question: Question) -> None:
         super().__init__(question)
-        self.roots: list[_Branch] = []
         self.dropped = 0
         self._kept: Counter[tuple[int, bool]] = Counter()
         self._waits_for = question.since
@@ -62,6 +63,7 @@ class _Calls(CallInquiry):
 
     def event(self, event: TraceEvent) -> None:
         self.open_period(event.time)
+        super().event(event)
 
     def enter(self, frame: FrameType, call: Call) -> None:
         self.open_period(call.time)
@@ -96,8 +98,13 @@ class _Calls(CallInquiry):
             return
         self._kept[level] += 1
         arguments = self.values.take_arguments(frame, call) if frame else tuple((name, _NOT_COPIED) for name in call.function.parameters)
-        call.state = _Branch(call, arguments, parent=parent, depth=depth, is_early=frame is None)
-        (parent.children if parent else self.roots).append(call.state)
+        call.state = _Branch(call, arguments, parent=parent, depth=depth, is_early=frame is None, host=call.host, time=call.time)
+        if frame is None:  # its cause is not known any more
+            self.table.add(call.state)
+        else:
+            self.add(call.state, call.host)
+        if parent is not None:
+            parent.children.append(call.state)
 
     def rank(self, siblings: list[_Branch], base: float) -> Iterator[tuple[float, int, _Branch]]:
         """Fold equal siblings, and yield the others with their level.  Calls that raised or waited are opened sooner."""
@@ -119,7 +126,7 @@ class _Calls(CallInquiry):
     def list_rows(self, siblings: list[_Branch], shown: set[_Branch]) -> Iterator[CallRow]:
         for branch in siblings:
             if branch in shown:
-                row = branch.to_row(self.values, branch.depth)
+                row = self.values.format_call(branch, branch.depth)
                 row.hidden = branch.dropped + sum(child.count * child.count_calls() for child in branch.children if child not in shown)
                 yield row
                 yield from self.list_rows(branch.children, shown)
@@ -131,16 +138,17 @@ def answer_calls(question: Question, schedule: Schedule, scenario: type[Scenario
     record = calls.replay(schedule, scenario)
     calls.open_period(record.ended)
     calls.check_subject()
+    roots = [branch for branch in calls.table.select(_Branch) if branch.parent is None]
     shown: set[_Branch] = set()
-    for _, _, branch in sorted(calls.rank(calls.roots, 0), key=lambda entry: entry[:2]):
+    for _, _, branch in sorted(calls.rank(roots, 0), key=lambda entry: entry[:2]):
         path = [branch]
         while path[-1].parent is not None and path[-1].parent not in shown:
             path.append(path[-1].parent)
         if len(shown) + len(path) <= calls.limit:
             shown.update(path)
-    if calls.subject is not None and calls.roots:
-        calls.note_callers(calls.roots[0].call)
+    if calls.subject is not None and roots:
+        calls.note_callers(roots[0].call)
     if any(branch.is_early and branch.arguments for branch in shown):
         calls.notes.append("For the arguments of a call that began before the period, ask for its number without a period.")
-    omitted = calls.dropped + sum(root.count for root in calls.roots if root not in shown)
-    return calls.answer(list(calls.list_rows(calls.roots, shown)), record, omitted)
+    omitted = calls.dropped + sum(root.count for root in roots if root not in shown)
+    return calls.answer(list(calls.list_rows(roots, shown)), record, omitted)

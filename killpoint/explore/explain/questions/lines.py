@@ -5,10 +5,11 @@ from __future__ import annotations
 import linecache
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from itertools import groupby, zip_longest
+from itertools import groupby
 from math import inf
 from types import FrameType, FunctionType, ModuleType, TracebackType
 
+from ....report.answers.rows import Answer, CallRow, LineRow
 from ....report.formatting import format_count
 from ....sim.cpython.operands import EMPTY
 from ....sim.scenario import Scenario
@@ -16,9 +17,10 @@ from ....sim.schedule import Schedule
 from ..changes.snapshots import is_opaque
 from ..changes.statements import Statement
 from ..changes.tracer import Call, Function
-from .question import Answer, CallRow, LineRow, Question
-from .traced import CallInquiry, SeenCall
-from .values import Named, Values
+from ..table.events import Named, SeenCall
+from ..table.values import Values
+from .question import Question
+from .subjects import CallRecorder
 
 __all__ = ["answer_lines", "take_operands"]
 
@@ -39,12 +41,14 @@ class _Line:
 
 @dataclass(eq=False)
 class _Listing(SeenCall):
-    lines: dict[int, _Line] = field(default_factory=dict)
+    visits: dict[int, _Line] = field(default_factory=dict)
     ran: set[int] = field(default_factory=set)
     """The statements that have run, also outside the period."""
     current: int = 0
     """The first line of the running statement."""
     reached: float = 0.0
+    turn: tuple[int, int] = 0, 0
+    """The number of earlier results with its path, and of earlier paths."""
     entries: dict[int, int] = field(default_factory=dict)
     """The offset at which each statement was first entered."""
 
@@ -71,7 +75,7 @@ def take_operands(frame: FrameType, function: Function, statement: Statement, va
     return tuple(found.items())
 
 
-class _Lines(CallInquiry):
+class _Lines(CallRecorder):
     def __init__(self, question: Question) -> None:
         super().__init__(question)
         self.paths: dict[object, dict[object, _Listing]] = {}
@@ -85,7 +89,7 @@ class _Lines(CallInquiry):
                 del line.calls[_CALLEES - 1 :]
             line.calls.append(call.number)
         if self.is_subject(call) and self.includes(call.function) and self.question.host in (None, call.host):
-            call.state = self.running[call.number] = _Listing(call, self.values.take_arguments(frame, call))
+            call.state = self.running[call.number] = self.stamp(_Listing(call, self.values.take_arguments(frame, call)), call.host)
             call.wants_lines = True
 
     def step(self, frame: FrameType, call: Call) -> None:
@@ -120,13 +124,13 @@ class _Lines(CallInquiry):
         now = self.tracer.world.now
         if not listing.current or not self.question.covers(listing.call.host, now):
             return None
-        return listing.lines.setdefault(abs(listing.current), _Line(now, count))
+        return listing.visits.setdefault(abs(listing.current), _Line(now, count))
 
     def add_waiting(self, listing: _Listing, until: float) -> None:
         """Add the running statement, which lasts until a given time, if the period begins during it."""
         since = self.question.since
         if listing.current and since is not None and listing.reached < since <= until:
-            listing.lines.setdefault(abs(listing.current), _Line(listing.reached, 1))
+            listing.visits.setdefault(abs(listing.current), _Line(listing.reached, 1))
 
     def _finish(self, frame: FrameType, listing: _Listing) -> None:
         self.add_waiting(listing, self.tracer.world.now)
@@ -140,9 +144,9 @@ class _Lines(CallInquiry):
 
     def keep(self, listing: _Listing) -> None:
         """Keep the first call with each path and result."""
-        if not listing.lines:
+        if not listing.visits:
             return
-        path = listing.call.function, frozenset(listing.lines), frozenset(listing.ran), listing.raised, listing.ended is None
+        path = listing.call.function, frozenset(listing.visits), frozenset(listing.ran), listing.raised, listing.ended is None
         if path not in self.paths and len(self.paths) >= self.limit:
             self.dropped += 1
             return
@@ -150,7 +154,8 @@ class _Lines(CallInquiry):
         if listing.result in results:
             results[listing.result].count += 1
         elif len(results) < _RESULTS or not self.question.limit:
-            results[listing.result] = listing
+            results[listing.result], listing.turn = listing, (len(results), list(self.paths).index(path))
+            self.table.add(listing)
         else:
             self.dropped += 1
 
@@ -159,7 +164,7 @@ class _Lines(CallInquiry):
         function = listing.call.function
         source = dict(enumerate(linecache.getlines(function.code.co_filename), 1))
         executable = {line for _, _, line in function.code.co_lines() if line and line > function.code.co_firstlineno}
-        numbers = {function.statements[line].line if line in function.statements else line for line in executable} | set(listing.lines)
+        numbers = {function.statements[line].line if line in function.statements else line for line in executable} | set(listing.visits)
         head = source.get(min(numbers), "")
         margin = len(head) - len(head.lstrip())
 
@@ -173,7 +178,7 @@ class _Lines(CallInquiry):
             rest = (source.get(each, "").strip() for each in range(number + 1, last + 1))
             yield LineRow(number, " ".join([source.get(number, "(no source)")[margin:].rstrip(), *rest]), count)
 
-        for (has_run, is_shown), group in groupby(sorted(numbers), lambda number: (number in listing.ran, number in listing.lines)):
+        for (has_run, is_shown), group in groupby(sorted(numbers), lambda number: (number in listing.ran, number in listing.visits)):
             if not is_shown and (has_run or is_cut):
                 first, *others = group
                 which = f"lines {first} to {others[-1]}" if others else f"line {first}"
@@ -186,7 +191,7 @@ class _Lines(CallInquiry):
                 yield from rows
                 continue
             for number in group:
-                line = listing.lines[number]
+                line = listing.visits[number]
                 *labels, row = describe(number, line.count)
                 row.values, row.time, row.calls = self.values.format_all(line.error + line.first), line.time, tuple(line.calls)
                 yield from (*labels, row)
@@ -207,13 +212,13 @@ def answer_lines(question: Question, schedule: Schedule, scenario: type[Scenario
             lines.add_waiting(listing, inf)
         lines.keep(listing)
     # Each path comes once before any comes with another result.
-    listings = [each for turn in zip_longest(*(results.values() for results in lines.paths.values())) for each in turn if each]
+    listings = sorted(lines.table.select(_Listing), key=lambda each: each.turn)
     listings.sort(key=lambda each: each.call not in waiting and not each.has_waited_in_vain())  # only the first is sure to get room
     rows: list[CallRow | LineRow] = []
     omitted = 0
     ends_early = not record.digest or lines.tracer.cut is not None
     for place, listing in enumerate(listings):
-        rows.append(listing.to_row(lines.values))
+        rows.append(lines.values.format_call(listing))
         body = list(lines.list_rows(listing, is_cut=ends_early and listing.call in waiting))
         room = lines.limit - len(rows) - min(len(listings) - place - 1, lines.limit // 4)
         if place and len(body) > room:

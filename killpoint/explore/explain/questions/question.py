@@ -11,22 +11,9 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from difflib import get_close_matches
 
-from ....report.answers.rows import Answer, CallRow, ErrorRow, Handler, LineRow, TraceRow, TrafficRow, WriteRow
 from ....sim.base.run_options import FULL, RunOptions
 
-__all__ = [
-    "Answer",
-    "CallRow",
-    "ErrorRow",
-    "Handler",
-    "LineRow",
-    "Question",
-    "QuestionError",
-    "TraceRow",
-    "TrafficRow",
-    "WriteRow",
-    "describe_nearest",
-]
+__all__ = ["Question", "QuestionError", "describe_nearest"]
 
 
 class QuestionError(ValueError):

@@ -5,16 +5,18 @@ from __future__ import annotations
 import sys
 
 from ....properties.history import Operation
+from ....report.answers.rows import Answer
 from ....sim.engines.debugging import ignoring_breakpoints
 from ....sim.record import Record, is_stall
 from ....sim.rerun import Observer, rerun
 from ....sim.scenario import Scenario
 from ....sim.schedule import Schedule
-from ..spans.choice import choose_trees, list_wanted_events
-from ..spans.recorder import SpanInquiry
-from ..spans.rows import Formatter
-from ..spans.span import Span
-from .question import Answer, Question, QuestionError, TraceRow, describe_nearest
+from ..table.budget import Budget
+from ..table.events import Span
+from ..table.functions import TreeRecorder
+from ..trees.choice import choose_trees, plan_budget
+from ..trees.rows import Formatter
+from .question import Question, QuestionError, describe_nearest
 
 __all__ = ["answer_trace"]
 
@@ -22,7 +24,7 @@ _START_STEPS = 30
 """The steps of a host's start, which include all of its background work, unless the question asks for all rows."""
 
 
-class _Trace(SpanInquiry):
+class _Trace(TreeRecorder):
     def trace_processes(self, _machine: object) -> None:
         """Leave a process host untraced, because its tasks cannot be followed."""
 
@@ -36,22 +38,20 @@ def answer_trace(question: Question, schedule: Schedule, scenario: type[Scenario
     wanted = {call.invoked for call in calls}
     if has_scope:
         wanted.update(event.index for event in record.trace or () if question.covers(event.host, event.time))
-    inquiry = _Trace(question, wanted or list_wanted_events(record))
-    traced = inquiry.replay(schedule, scenario)
+    recorder = _Trace(question, Budget(wanted) if wanted else plan_budget(record))
+    traced = recorder.replay(schedule, scenario)
     if question.subjects:
-        roots = [span for span in inquiry.causes.spans if span.kind == "call" and span.index in {call.invoked for call in calls}]
+        roots = [span for span in recorder.table.causes if span.kind == "call" and span.index in {call.invoked for call in calls}]
     elif has_scope:
-        roots = [span for span in inquiry.causes.spans if _is_first_in_scope(span, question)]
+        roots = [span for span in recorder.table.causes if _is_first_in_scope(span, question)]
     else:
-        related, others = choose_trees(record, inquiry)
+        related, others = choose_trees(record, recorder)
         has_calls = any(choice.root.kind != "start" for choice in related) and not is_stall(record)
         roots = [choice.root for choice in (related if has_calls else related + others)]
-    formatter = Formatter(inquiry, traced)
-    rows: list[TraceRow] = []
-    for root in sorted(roots, key=lambda root: (root.time, root.kind != "start", root.index)):
-        rows += formatter.list_tree(root, _START_STEPS if question.limit else sys.maxsize)
-    inquiry.notes += formatter.list_notes()
-    return inquiry.answer([row for row in rows if row.depth < (question.depth or sys.maxsize)], traced)
+    formatter = Formatter(recorder, traced)
+    rows = formatter.list_trees(roots, _START_STEPS if question.limit else sys.maxsize)
+    recorder.notes += formatter.list_notes()
+    return recorder.answer([row for row in rows if row.depth < (question.depth or sys.maxsize)], traced)
 
 
 def _find_calls(question: Question, record: Record) -> list[Operation]:

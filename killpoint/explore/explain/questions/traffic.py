@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from ....report.answers.rows import Answer, TrafficRow
 from ....report.answers.traffic import Burst, find_bursts_to_record, read_traffic
 from ....report.run_secrets import note_run_secrets
 from ....sim.engines.debugging import ignoring_breakpoints
@@ -12,7 +13,7 @@ from ....sim.rerun import Observer, find_limit, rerun
 from ....sim.scenario import Scenario
 from ....sim.schedule import Schedule
 from ....sim.world import World
-from .question import Answer, Question, TrafficRow
+from .question import Question
 
 __all__ = ["answer_traffic"]
 

@@ -17,7 +17,7 @@ from ..changes.places import Layouts, Place
 from ..changes.snapshots import is_opaque
 from ..changes.statements import Path
 from ..changes.tracer import Call
-from .values import Values
+from ..table.values import Values
 
 __all__ = ["PartValues", "Variable", "create_reader"]
 

@@ -9,12 +9,14 @@ from __future__ import annotations
 import linecache
 import sys
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
+from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from types import FrameType
 from weakref import WeakValueDictionary
 
-from ....report.formatting import event_text
+from ....report.answers.rows import Answer, WriteRow
+from ....report.formatting import event_text, list_paths
 from ....sim.base.frames import is_installed
 from ....sim.cpython.operands import EMPTY
 from ....sim.record import DEATHS
@@ -25,8 +27,9 @@ from ..changes.places import Place
 from ..changes.snapshots import MISSING, Node, describe_change
 from ..changes.statements import REFLECTION, Path, Statement
 from ..changes.tracer import Call, Function
-from .question import Answer, Question, QuestionError, WriteRow, describe_nearest
-from .traced import Inquiry
+from ..table.events import Change, Output
+from ..table.recorder import Recorder
+from .question import Question, QuestionError, describe_nearest
 from .watched import PartValues, Variable, create_reader
 
 __all__ = ["answer_writes"]
@@ -60,13 +63,14 @@ class _Running:
     own: list[_Key] = field(default_factory=list)
 
 
-class _Writes(Inquiry):
+class _Writes(Recorder):
     values: PartValues
 
     def __init__(self, question: Question) -> None:
         super().__init__(question)
         self.values = PartValues(self.tracer, full=question.full, compares=True)
-        self.rows: list[WriteRow] = []
+        self._hosts: Counter[str] = Counter()
+        """The number of rows of each host."""
         self.omitted = 0
         self.known: set[str] = set()
         self.is_found = False
@@ -235,59 +239,77 @@ class _Writes(Inquiry):
         if old is variable.snapshot or old == variable.snapshot:
             return False
         self.is_found = True
+        change = Change(variable.spelling, variable.name, old, variable.snapshot, owner=self.tracer.identities.label(place.owner))
         if call is None:
-            if row := self._add(variable.host, variable.name, None):
-                self._describe(row, variable.spelling, place, old, variable.snapshot)
-                row.change = f"(by now, at an unknown line) {row.change}"
-        elif self.includes(call.function) and (row := self._add(call.host, variable.name, frame, call.state.statement.line)):
-            self._describe(row, variable.spelling, place, old, variable.snapshot)
+            self._add(change, variable.host, None)
+        elif self.includes(call.function):
+            self._add(change, call.host, frame, call.state.statement.line)
         return True
 
-    def _describe(self, row: WriteRow, name: str, place: Place, old: object, new: object) -> None:
-        row.change = describe_change(name, old, new)
+    def _add(self, event: Change | Output, host: str, frame: FrameType | None, line: int = 0) -> None:
+        """Add an event if the question covers it, and count it if the answer is full."""
+        if not self.question.covers(host, self.tracer.world.now):
+            return
+        if self._hosts.total() >= self.limit:
+            self.omitted += 1
+            return
+        self._hosts[host] += 1
+        event.stack, calls = self.tracer.list_stack(frame, line)
+        event.call = calls[0].number if calls else None
+        self.add(event, host)
+
+    def event(self, event: TraceEvent) -> None:
+        super().event(event)
+        host = str(event.host)
+        if event.kind in DEATHS:
+            for key in [key for key, variable in self._followed.items() if variable.host == host]:
+                self._drop(key)
+            if self._hosts[host]:
+                self._add(Output(event), host, None)
+        if event.kind != "disk" or not event.detail["path"] or event.detail["operation"] == "read":
+            return
+        self.known.update(list_paths(event))
+        if self._find_path(event) is None:
+            return
+        self.is_found = True
+        frame = sys._getframe(1) if self.tracer.is_live() and self.tracer.world.running.name == host else None
+        if self.question.only and not any(self.includes(call.function) for call in self.tracer.list_stack(frame)[1]):
+            return
+        output = Output(event)
+        if frame is not None and event.detail["size"]:
+            output.data = bytes(self.tracer.world.event_log.written[: None if self.question.full else TRACED_BYTES])
+        self._add(output, host, frame)
+
+    def _find_path(self, event: TraceEvent) -> str | None:
+        """Return the path of a disk operation that the question names."""
+        return next((path for path in list_paths(event) if f"/{path}".endswith(f"/{str(self.subject).removeprefix('./')}")), None)
+
+    def describe(self, event: Change | Output) -> WriteRow:
+        """Return the row of an event."""
+        row = WriteRow(event.time, event.host, None, "", None, event.stack, event.call, index=event.index)
+        if event.stack:
+            row.cause = event.list_causes()[0].index
+        if isinstance(event, Change):
+            self._describe_change(event, row)
+        elif event.event.kind == "disk":
+            row.name, row.change, row.value = self._find_path(event.event), event_text(event.event), event.data
+        else:
+            row.change = f"({event.event.kind}) {event_text(event.event)}".rstrip()
+        return row
+
+    def _describe_change(self, change: Change, row: WriteRow) -> None:
+        name, old, new = change.name, change.old, change.new
+        row.name, row.change = change.variable, describe_change(name, old, new)
         before, after = self.values.format(old, name, _LONGEST), self.values.format(new, name, _LONGEST)
         is_secret = (before, after) != (self.values.format(old, width=_LONGEST), self.values.format(new, width=_LONGEST))
         if self.question.full or is_secret:
             row.change = f"{name} = {after}" if old == MISSING else f"{name} {before} -> {after}"
         is_huge = isinstance(new, int) and after.startswith("<")  # Python refuses to print it
         row.value = after if isinstance(new, Node) or is_secret or is_huge else new
-        if label := self.tracer.identities.label(place.owner):
-            row.owner = f"<{label}>"
-
-    def _add(self, host: str | None, name: str | None, frame: FrameType | None, line: int = 0) -> WriteRow | None:
-        """Add a row for the caller to fill in.  Return None if it is not shown."""
-        world = self.tracer.world
-        if not self.question.covers(host, world.now):
-            return None
-        if len(self.rows) >= self.limit:
-            self.omitted += 1
-            return None
-        stack, calls = self.tracer.list_stack(frame, line)
-        number = calls[0].number if calls else None
-        self.rows.append(WriteRow(world.now, host, name, "", None, stack, number, index=world.event_log.index))
-        return self.rows[-1]
-
-    def event(self, event: TraceEvent) -> None:
-        if event.kind in DEATHS:
-            for key in [key for key, variable in self._followed.items() if variable.host == event.host]:
-                self._drop(key)
-        if event.kind in DEATHS and any(row.host == event.host for row in self.rows) and (row := self._add(event.host, None, None)):
-            row.change = f"({event.kind}) {event_text(event)}".rstrip()
-        if event.kind != "disk" or not event.detail["path"] or event.detail["operation"] == "read":
-            return
-        paths = str(event.detail["path"]).split(" -> ")  # a rename has two
-        self.known.update(paths)
-        matches = [path for path in paths if f"/{path}".endswith(f"/{str(self.subject).removeprefix('./')}")]
-        if not matches:
-            return
-        self.is_found = True
-        frame = sys._getframe(1) if self.tracer.is_live() and self.tracer.world.running.name == event.host else None
-        if self.question.only and not any(self.includes(call.function) for call in self.tracer.list_stack(frame)[1]):
-            return
-        if row := self._add(event.host, matches[0], frame):
-            row.change = event_text(event)
-            if frame is not None and event.detail["size"]:
-                row.value = bytes(self.tracer.world.event_log.written[: None if self.question.full else TRACED_BYTES])
+        if change.owner:
+            row.owner = f"<{change.owner}>"
+        if not change.stack:
+            row.change = f"(by now, at an unknown line) {row.change}"
 
 
 def answer_writes(
@@ -307,4 +329,6 @@ def answer_writes(
         name = str(writes.subject)
         problem = f"no change of a variable or file {name!r} was recorded{describe_nearest(name, writes.known - {name})}"
         raise QuestionError(".  ".join([problem, *writes.notes]))
-    return writes.answer(writes.rows, record, writes.omitted)
+    return writes.answer(
+        [writes.describe(each) for each in writes.table.events if isinstance(each, Change | Output)], record, writes.omitted
+    )

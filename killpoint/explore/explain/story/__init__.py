@@ -1,10 +1,11 @@
-"""Build the story of a failure: one table of typed rows, from which every view selects.
+"""Build the story of a failure: the rows that its views show, selected from the table of its events.
 
 | module | job |
 | --- | --- |
 | `build.py` | make the runs |
 | `context.py` | the failing run, and what the other modules derive from it |
-| `facts.py`, `places.py`, `excerpt.py` | trace the code, and state where it raised or waited |
+| `facts.py`, `traced_run.py` | record the table of its events, and select the request trees |
+| `places.py`, `excerpt.py` | state where the code raised or waited |
 | `steps.py` | give each step of a host its cause, and its reason for being shown |
 | `effects.py`, `roles.py`, `statements.py`, `swallowed.py`, `functions.py` | the parts of those steps |
 | `details.py` | the steps that need no traced code |

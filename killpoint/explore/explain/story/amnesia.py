@@ -23,9 +23,11 @@ from ....sim.record import Record, is_stall
 from ....sim.recording.trace import TraceEvent
 from ....sim.scenario import Scenario
 from ..changes.places import Place
-from ..changes.recorder import Change, ChangeRecorder, Decision, Recording
 from ..changes.snapshots import MISSING, format_snapshot, is_opaque, list_leaves
 from ..changes.tracer import Call
+from ..table.budget import Budget
+from ..table.events import Change, Decision, Table
+from ..table.functions import TrialRecorder
 from .context import Context
 
 __all__ = ["Forgotten", "find_amnesia"]
@@ -57,11 +59,11 @@ class Forgotten(NamedTuple):
         )
 
 
-class _Restorer(ChangeRecorder):
+class _Restorer(TrialRecorder):
     """Puts one variable back.  It traces only the two functions that write and reset the variable."""
 
     def __init__(self, forgotten: Forgotten) -> None:
-        super().__init__(decisions=False)
+        super().__init__(Budget({forgotten.written.index}, (), forgotten.recovered))
         self.restored = False
         self._forgotten = forgotten
         self._names = {change.stack[0].function for change in (forgotten.written, forgotten.reset)}
@@ -69,14 +71,16 @@ class _Restorer(ChangeRecorder):
         self._place: Place | None = None
 
     def event(self, event: TraceEvent) -> None:
+        super().event(event)
         # The rest of the recovery may assign the same wrong value again, which was not a change in the failing run.
         if event.index > self._forgotten.recovered or event.time > self._forgotten.restart.time + _RECOVERY:
             self._place = None
         if self._place is not None:
             self._place.assign(self._value)
 
-    def enter(self, _frame: FrameType, call: Call) -> None:
-        call.wants_lines = call.function.code.co_name in self._names
+    def enter(self, frame: FrameType, call: Call) -> None:
+        if call.function.code.co_name in self._names:
+            super().enter(frame, call)
 
     def on_change(self, change: Change, place: Place) -> None:
         if _identify(change) == _identify(self._forgotten.written):
@@ -94,31 +98,29 @@ def _identify(change: Change) -> tuple[object, ...]:
 
 def find_amnesia(context: Context, scenario: type[Scenario], trials: int, stop: Callable[[], bool]) -> Forgotten | None:
     """Return the first variable that makes the run pass, or None.  Cost: at most `trials` runs, and as many glances."""
-    recording = context.recording
-    assert recording is not None
-    carriers = [recording.effects[place] for place, moves in context.items.moves.items() if moves]
+    table, record = context.table, context.record
     # Variables that no recovery loads come first, and among them the most recently written.
-    suspects = sorted(_list_forgotten(recording), key=lambda each: (not each.reset.initial, -each.written.index))
+    suspects = sorted(_list_forgotten(table), key=lambda each: (not each.reset.initial, -each.written.index))
     for forgotten in suspects[:trials]:
         if stop():
             break
-        if is_stall(recording.record):
-            brief = _Restorer(forgotten).run(recording.record.schedule, scenario, BRIEF)
+        if is_stall(record):
+            brief = _Restorer(forgotten).run(record.schedule, scenario, BRIEF)
             if brief is None or brief.record.failure is not None:
                 continue
         restorer = _Restorer(forgotten)
-        trial = restorer.run(recording.record.schedule, scenario, FULL)
-        if trial is None or not restorer.restored or not _passes(trial.record, recording.record):
+        trial = restorer.run(record.schedule, scenario, FULL)
+        if trial is None or not restorer.restored or not _passes(trial.record, record):
             continue
-        if forgotten.written in carriers or _changes_answer(context, trial.record):
+        if context.items.moves.get(forgotten.written.position) or _changes_answer(context, trial.record):
             return forgotten
     return None
 
 
-def _list_forgotten(recording: Recording) -> Iterator[Forgotten]:
-    trace = recording.record.trace or ()
+def _list_forgotten(table: Table) -> Iterator[Forgotten]:
+    trace = table.record.trace or ()
     changes: defaultdict[tuple[object, object], list[Change]] = defaultdict(list)
-    for change in recording.changes:
+    for change in table.select(Change):
         changes[change.host, change.incarnation].append(change)
     rolled_back: set[str | None] = set()
     for place, restart in enumerate(trace):
@@ -133,11 +135,11 @@ def _list_forgotten(recording: Recording) -> Iterator[Forgotten]:
         after = changes[restart.host, restart.detail["incarnation"]]
         resets = {change.variable: change for change in after if change.index < busy.index and change.time <= restart.time + _RECOVERY}
         before = {change.variable: change for change in changes[restart.host, after[0].incarnation - 1]} if after else {}
-        decisions = [each for each in recording.effects if isinstance(each, Decision) and restart.index <= each.index < busy.index]
+        decisions = [each for each in table.select(Decision) if restart.index <= each.index < busy.index]
         tested = [value for each in decisions if each.host == restart.host for _, value in each.operands]
         for variable, reset in resets.items():
             written = before.get(variable)
-            if written is None or not recording.skipped.isdisjoint(range(written.index, restart.index)):  # a later write may be missing
+            if written is None or not table.skipped.isdisjoint(range(written.index, restart.index)):  # a later write may be missing
                 continue
             is_known = isinstance(written.new, str) and written.new in tested  # numbers and empty containers are equal by chance
             if written.new != reset.new and _is_state(written) and not is_known:

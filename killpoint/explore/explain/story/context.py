@@ -13,9 +13,8 @@ from ....report.messages import Arrow, arrows
 from ....sim.base.frames import is_installed
 from ....sim.record import Record
 from ....sim.recording.trace import TraceEvent
-from ..changes import Change, Recording
-from ..changes.recorder import Output
 from ..items import Items
+from ..table.events import Change, Table
 
 __all__ = ["Context"]
 
@@ -28,7 +27,8 @@ class Context:
     trace: Sequence[TraceEvent]
     named: frozenset[int]
     items: Items
-    recording: Recording | None
+    table: Table
+    """The events of its traced replay.  It is empty if there was none."""
     forgotten: Change | None = None
     """The last write of a variable whose loss in a restart causes the failure."""
 
@@ -63,12 +63,7 @@ class Context:
         """The index of the first fault or call, or 0."""
         return next((event.index for event in self.trace if event.kind in ("strike", "invoke")), 0)
 
-    @cached_property
-    def stacks(self) -> dict[int, tuple[SourceLine, ...]]:
-        """The stack of each event that the hosts' code has caused."""
-        effects = self.recording.effects if self.recording else ()
-        return {effect.event.index: effect.stack for effect in effects if isinstance(effect, Output) and effect.stack}
-
     def find_stack(self, index: int) -> tuple[SourceLine, ...]:
         """Return the user's own frames that caused an event, if they were recorded."""
-        return tuple(line for line in self.stacks.get(index, ()) if not is_installed(line.file))
+        event = self.table.outputs.get(index) or self.table.messages.get(index)
+        return tuple(line for line in (event.stack if event else ()) if not is_installed(line.file))

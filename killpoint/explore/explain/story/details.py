@@ -8,7 +8,7 @@ from math import inf
 from ....properties.verdict import SERVICE_INCIDENT
 from ....report.failures.story import StoryRow
 from ....report.failures.story_connections import ConnectionRow, describe_message
-from ....report.formatting import CONNECTION_FAULTS, connection_fault_text, event_text, format_count, reword_loss
+from ....report.formatting import CONNECTION_FAULTS, connection_fault_text, describe_loss, event_text, format_count
 from ....report.segments import is_bare, segment_of
 from ....sim.record import is_stall
 from ....sim.recording.trace import ServerSegment, TraceEvent
@@ -85,5 +85,5 @@ def list_messages(context: Context, *, has_requests: bool) -> Iterator[StoryRow]
         text = f"{'does not receive' if flight.why else 'receives'} {flight.sender}'s {describe_message(send)}"
         outcome = f"({flight.irregular})" if flight.irregular else ""
         if flight.why:
-            outcome = reword_loss(f"lost ({flight.why})")
+            outcome = describe_loss([flight.why])
         yield StoryRow(end.time, end.index, str(end.host), "message", text, outcome=outcome, events=(end.index,), cause=send.index)

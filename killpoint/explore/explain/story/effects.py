@@ -3,52 +3,39 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from itertools import takewhile
-from typing import NamedTuple
 
-from msgspec.structs import replace
-
-from ....report.formatting import event_text, short, value_text
+from ....report.formatting import event_text, list_paths, short, value_text
 from ....sim.base.frames import is_installed
 from ....sim.base.origins import find_origin
 from ....sim.recording.trace import TraceEvent
-from ..changes.recorder import Change, Decision, Effect, Output
 from ..changes.snapshots import MISSING, Node, describe_change, format_snapshot, is_opaque, list_leaves
+from ..table.events import Change, Decision, Effect, Output, Table
 from .context import Context
 
-__all__ = ["READS", "ShownEffect", "describe_effect", "find_last_touch", "find_unsynced", "list_effects"]
+__all__ = ["READS", "describe_effect", "find_last_touch", "find_unsynced", "list_effects"]
 
 READS = frozenset({"exists", "read", "list", "stat", "size", "open"})
 _LONGEST_OPERAND = 24
 
 
-class ShownEffect(NamedTuple):
-    """An effect, with the number of occurrences of each item that it adds or removes, and the number of its event's earlier effects."""
-
-    effect: Effect
-    moves: Mapping[int | str, int]
-    order: int
-
-
-def list_effects(context: Context) -> list[ShownEffect]:
+def list_effects(context: Context) -> list[Effect]:
     """Return the effects up to the violation that are worth showing."""
-    if context.recording is None:
-        return []
-    recorded = context.recording.effects
     last = context.trace[-1]
     shown = []
-    for place, effect in enumerate(_hide_connection_objects(recorded)):
+    for effect in _hide_connection_objects(context.table):
         if effect.index >= last.index and last.kind in ("complete", "crash"):
             break
-        if recorded[place] is context.forgotten or _is_shown(effect):
-            shown.append(ShownEffect(effect, context.items.moves.get(place, {}), context.recording.count_effects(effect.index, place)))
+        if (context.forgotten is not None and effect.position == context.forgotten.position) or _is_shown(effect):
+            shown.append(effect)
     return shown
 
 
-def _hide_connection_objects(effects: Sequence[Effect]) -> Iterator[Effect]:
+def _hide_connection_objects(table: Table) -> Iterator[Effect]:
     """Yield the effects, with class names in place of the objects of the installed modules that send messages."""
-    stacks = {effect.stack for effect in effects if isinstance(effect, Output) and effect.event.kind == "send"}
+    stacks = {message.stack for message in table.messages.values()}
     files = {file for stack in stacks for file in takewhile(is_installed, (line.file for line in stack))}
     modules = {find_origin(file).module for file in files}
 
@@ -59,7 +46,7 @@ def _hide_connection_objects(effects: Sequence[Effect]) -> Iterator[Effect]:
             return Node("constant", f"<{value.name}>")
         return value._replace(items=tuple(map(hide, value.items)))
 
-    for effect in effects:
+    for effect in table.list_effects():
         if modules and isinstance(effect, Change):
             yield replace(effect, old=hide(effect.old), new=hide(effect.new))
         elif modules and isinstance(effect, Decision):
@@ -68,20 +55,20 @@ def _hide_connection_objects(effects: Sequence[Effect]) -> Iterator[Effect]:
             yield effect
 
 
-def find_last_touch(context: Context, effects: Sequence[ShownEffect], item: int | str) -> int | None:
+def find_last_touch(context: Context, effects: Sequence[Effect], item: int | str) -> int | None:
     """Return the position of the last effect that stores or removes an item, or that destroys a file with it."""
     last = None
     files: set[tuple[str, str]] = set()
-    for place, (effect, moves, _) in enumerate(effects):
-        is_moved = item in moves
+    for effect in effects:
+        is_moved = item in context.items.moves.get(effect.position, ())
         if isinstance(effect, Change) and is_moved:
-            last = place
+            last = effect.position
         elif isinstance(effect, Output):
             operation, path = effect.event.detail["operation"], str(effect.event.detail["path"])
-            names = [(effect.host, name) for name in path.split(" -> ")]
+            names = [(effect.host, name) for name in list_paths(effect.event)]
             is_stored = is_moved or item in context.items.find_in(path)
             if is_stored or (operation in ("remove", "rename", "truncate") and not files.isdisjoint(names)):
-                last = place
+                last = effect.position
                 is_kept = is_stored or (operation == "rename" and names[0] in files)
                 files.difference_update(names)
                 if is_kept:
@@ -133,7 +120,7 @@ def describe_effect(effect: Effect) -> str:
         return _describe_decision(effect)
     assert isinstance(effect, Output)
     event = effect.event
-    text = effect.data.decode(errors="surrogateescape").strip().replace("\n", " ")
+    text = (effect.data or b"").decode(errors="surrogateescape").strip().replace("\n", " ")
     if text and text.isprintable() and "failed" not in event.detail:
         return f"{event.detail['operation']}s {short(text, 50)} to file {value_text(event.detail['path'])}"
     return event_text(event).strip()

@@ -20,8 +20,8 @@ from ..changes.statements import Statement
 from ..changes.tracer import Call
 from ..questions.lines import take_operands
 from ..questions.question import Question
-from ..questions.traced import Inquiry
-from ..questions.values import Named
+from ..table.events import Named
+from ..table.recorder import Recorder
 from .facts import Site
 
 __all__ = ["read_excerpt"]
@@ -40,7 +40,7 @@ class _Executed:
     values: Named = ()
 
 
-class _Excerpt(Inquiry):
+class _Excerpt(Recorder):
     def __init__(self, site: Site, stop: Callable[[], bool]) -> None:
         super().__init__(Question("lines", limit=0))
         self.executed: list[_Executed] = []
@@ -72,7 +72,8 @@ class _Excerpt(Inquiry):
         if call.state:
             self._finish(frame, call)
 
-    def event(self, _event: TraceEvent) -> None:
+    def event(self, event: TraceEvent) -> None:
+        super().event(event)
         if self._stop():
             self.tracer.is_over = True
 

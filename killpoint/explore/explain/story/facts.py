@@ -1,4 +1,4 @@
-"""Record which lines of the subjects ran, and where tasks were created, in the traced run that also builds the request trees."""
+"""Record the table of a failing run, and also which lines of the subjects ran and where tasks were created."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ from ....sim.recording.trace import TraceEvent
 from ....sim.scenario import Scenario
 from ..changes.tracer import Call, Function
 from ..questions.question import Question
-from ..spans.choice import list_wanted_events
-from ..spans.recorder import SpanInquiry, find_task_origin
-from ..spans.span import Span
+from ..table.events import Span
+from ..table.functions import TreeRecorder, find_task_origin
+from ..trees.choice import plan_budget
 
-__all__ = ["FactInquiry", "Site", "Stay", "Visit"]
+__all__ = ["Site", "Stay", "StoryRecorder", "Visit", "is_spinning"]
 
 _MOST_CALLS, _MOST_STEPS = 500_000, 500_000
 """The calls and the lines that are traced after the hosts' starts.  Each limit takes a few seconds."""
@@ -64,12 +64,17 @@ class Stay(NamedTuple):
 def _is_unanswered(stay: Stay) -> bool:
     """Return False for a handler that had already answered, and for a client whose wait has ended as usual or with an answer."""
     if stay.cause.kind == "call":
-        sent = [step for step in stay.cause.walk() if step.kind == "request" and stay.began <= step.time < stay.ended]
+        sent = [step for step in stay.cause.list_requests() if stay.began <= step.time < stay.ended]
         return not stay.has_returned and not (sent and sent[-1].answer is not None and sent[-1].answer.time <= stay.ended)
     return stay.cause.answer is None or stay.cause.answer.time > stay.began
 
 
-class FactInquiry(SpanInquiry):
+def is_spinning(record: Record) -> bool:
+    """Return True if a run has failed because a host never waited.  Each further run of it waits for the watchdog."""
+    return record.failure is not None and record.failure.signature[1] == "crash:NeverYields"
+
+
+class StoryRecorder(TreeRecorder):
     """Traces a failing run until the event `end`.
 
     Attributes:
@@ -80,8 +85,9 @@ class FactInquiry(SpanInquiry):
     """
 
     def __init__(self, record: Record, end: float, stop: Callable[[], bool]) -> None:
-        super().__init__(Question("errors"), list_wanted_events(record), end)
-        self.tracer.longest_slice *= _START_FACTOR  # the failing run has shown that no host spins
+        super().__init__(Question("errors"), plan_budget(record, end), end, decisions=True)
+        if not is_spinning(record):
+            self.tracer.longest_slice *= _START_FACTOR
         self.ran: dict[tuple[Function, int, str], Visit] = {}
         self.raised: dict[tuple[Function, int, str], Visit] = {}
         self.waits: set[SourceLine] = set()
@@ -95,12 +101,13 @@ class FactInquiry(SpanInquiry):
         self._ending: object = None
 
     def enter(self, frame: FrameType, call: Call) -> None:
-        """End the tracing at the limit.  The starts have a limit of their own."""
-        is_start = self.is_starting(call.host)
+        """Record only the variables and the requests beyond the limit.  The starts have a limit of their own."""
+        is_start = self.budget.is_starting(call.host)
         most = _MOST_CALLS * _START_FACTOR if is_start else _MOST_CALLS
         self._calls_by_phase[is_start] += 1
-        if self._calls_by_phase[is_start] == most:
-            self.tracer.is_over = self.is_cut = True
+        if self._calls_by_phase[is_start] == most and not self.is_cut:
+            self.is_cut, self.tracer.is_over = True, self.variables is None
+            self.tracer.skip_packages()
             self.tracer.cut = call.time, f"the hosts had made {most:,} calls{' to start' if is_start else ''}"
         super().enter(frame, call)
 
@@ -109,15 +116,16 @@ class FactInquiry(SpanInquiry):
         if self.tracer.cut is None:
             return ()
         time, reason = self.tracer.cut
-        return (f"Tracing ended at {seconds(time)}, where {reason}.  Later requests, functions and exceptions are missing.",)
+        return (f"Tracing ended at {seconds(time)}, where {reason}.  Later functions and exceptions are missing.",)
 
     def step(self, frame: FrameType, call: Call) -> None:
         """Record a line of a subject."""
         super().step(frame, call)
         self._end_stay(call)
-        is_start = self.is_starting(call.host)
-        if self._steps_by_phase[is_start] >= _MOST_STEPS:
-            call.wants_lines &= bool(call.state) or self.is_near or is_start  # a main loop begins in the start
+        is_start = self.budget.is_starting(call.host)
+        if self.is_cut or self._steps_by_phase[is_start] >= _MOST_STEPS:
+            has_variables = self.variables is not None and self.subjects.get(call.number) == ""
+            call.wants_lines &= has_variables or bool(call.state) or self.budget.is_near or is_start  # a main loop begins in the start
         elif call.number in self.subjects:
             self._steps_by_phase[is_start] += 1
             self._steps[call.number] += 1
@@ -144,7 +152,7 @@ class FactInquiry(SpanInquiry):
         """Record the visit that an exception has reached."""
         super().fail(frame, call, error, link)
         self._end_stay(call, has_returned=False)
-        if call.number in self.subjects:
+        if call.number in self.subjects and not self.is_cut:
             self.raised[call.function, frame.f_lineno, call.host] = Visit(call, self.tracer.world.now, self._steps[call.number])
 
     def leave(self, frame: FrameType, call: Call, result: object, *, raised: bool) -> None:
@@ -153,7 +161,7 @@ class FactInquiry(SpanInquiry):
         if raised and call.parent is None and call.state and call.host not in self.processes:
             flight = call.state[-1].flight
             if flight is not self._ending:  # the same exception may also end the tasks that await this one
-                self.origins[call.host, flight.row.kind] = find_task_origin()
+                self.origins[call.host, flight.name] = find_task_origin()
             self._ending = flight
         super().leave(frame, call, result, raised=raised)
 

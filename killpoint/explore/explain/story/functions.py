@@ -12,8 +12,8 @@ from itertools import groupby
 from ....report.failures.story import SourceLine
 from ....sim.base.frames import name_package
 from ..changes.tracer import Function
-from ..spans.recorder import TRANSPORTS
-from ..spans.span import Span
+from ..table.events import Event, Output, Part, Span
+from ..table.functions import TRANSPORTS
 from .effects import READS
 
 __all__ = ["SourceChooser"]
@@ -28,11 +28,11 @@ class SourceChooser:
         self._operations = operations
         steps = [step for cause in causes for step in cause.walk()]
         self._shared = {sender: _find_shared_lines(paths) for sender, paths in _group_paths(messages).items()}
-        writes = _group_paths(step for step in steps if step.kind == "disk")
+        writes = _group_paths(step for step in steps if _is_disk(step))
         self._shared_by_writes = {writer: _find_shared_lines(paths) for writer, paths in writes.items() if len(paths) > 1}
         # These are servers, frameworks and clients.  The row of a message names such a package if it has done more than to pass data on.
-        files = {line.file for message in messages for line in message.stack}
-        files |= {_get_function(step).code.co_filename for step in steps if step.seen and not step.is_subject}
+        files = {line.file for message in messages for line in message.lines}
+        files |= {_get_function(step).code.co_filename for step in steps if isinstance(step, Part) and not step.is_subject}
         self._carriers = set(map(name_package, files)) - {""}
         # Causes that call the same functions count once, so that the number of calls in the schedule does not matter.
         served = [cause for cause in causes if cause.kind != "call"]
@@ -44,12 +44,12 @@ class SourceChooser:
 
         Both have served it if the sender says nothing new: it is an operation, or the user's code for a call with no other request.
         """
-        sent = [line for line in self.choose(request.stack) if not self._is_operation(line)]
+        sent = [line for line in self.choose(request.lines) if not self._is_operation(line)]
         is_from_package = bool(sent) and bool(name_package(sent[0].file))
         if is_from_package and len(sent) > 1:
             return tuple(sent)
         needs_sender = is_from_package or (bool(sent) and not is_whole_call)
-        answering = [line for line in (request.answer.stack if request.answer else ()) if not name_package(line.file)]
+        answering = [line for line in (request.answer.lines if request.answer else ()) if not name_package(line.file)]
         answering = [line for line in answering if line.function != "<module>"]  # it only runs a server
         served = self.choose_for_work(request, 1 if needs_sender else 2) or answering[:1]
         return (*served, *sent)[:2]
@@ -60,12 +60,12 @@ class SourceChooser:
         The candidates are the user's functions and those that they call.  A request that has none is served by a package.
         """
         calls = _list_calls(cause)
-        callers = {child: step for step in cause.walk() if step.seen for child in step.children}
+        callers = {child: step for step in cause.select(Part) for child in step.children}
         own = [call for call in calls if _name_owner(call) not in self._carriers]
         direct = [call for call in own if not _name_owner(call) or (call in callers and not _name_owner(callers[call]))]
         if not direct and cause.kind == "start":
             return ()
-        rank: Callable[[Span], tuple[int, ...]] = self._rank_in_start if cause.kind == "start" else self._rank_in_request
+        rank: Callable[[Part], tuple[int, ...]] = self._rank_in_start if cause.kind == "start" else self._rank_in_request
         best = min(direct or calls, key=rank, default=None)
         if best is None:
             return ()
@@ -75,16 +75,16 @@ class SourceChooser:
         functions = map(_get_function, sorted(chosen, key=calls.index, reverse=True))
         return tuple(function.locate(function.code.co_firstlineno) for function in functions)
 
-    def _rank_in_request(self, call: Span) -> tuple[int, bool, int]:
+    def _rank_in_request(self, call: Part) -> tuple[int, bool, int]:
         """Return a key that puts the rarest function first.  Of equals, prefer one that no other row can name, and then the busiest."""
         steps = [step for step in call.walk() if not _is_read(step)]
-        has_row = any(step.kind != "function" for step in steps)
+        has_row = any(not isinstance(step, Part) for step in steps)
         return self._counts[call.host, _get_function(call)], has_row, -len(steps)
 
-    def _rank_in_start(self, call: Span) -> tuple[bool, int, bool]:
+    def _rank_in_start(self, call: Part) -> tuple[bool, int, bool]:
         """Return a key that puts the functions that use the disk first, and the rarest of those.  The first function of a task says least."""
         assert call.cause is not None
-        uses_disk = any(step.kind == "disk" for step in call.walk())
+        uses_disk = any(map(_is_disk, call.walk()))
         return not uses_disk, self._counts[call.host, _get_function(call)], call in call.cause.children
 
     def choose_for_disk(self, stacks: Sequence[_Stack]) -> tuple[SourceLine, ...]:
@@ -131,31 +131,34 @@ class SourceChooser:
         return (first[0],) if other.function == first[0].function else (first[0], other)
 
 
-def _get_function(call: Span) -> Function:
-    assert call.seen is not None
+def _get_function(call: Part) -> Function:
     return call.seen.call.function
 
 
-def _is_read(step: Span) -> bool:
-    return step.kind == "disk" and step.event is not None and step.event.detail["operation"] in READS
+def _is_disk(step: Event) -> bool:
+    return isinstance(step, Output) and step.event.kind == "disk"
 
 
-def _name_owner(call: Span) -> str:
+def _is_read(step: Event) -> bool:
+    return isinstance(step, Output) and _is_disk(step) and step.event.detail["operation"] in READS
+
+
+def _name_owner(call: Part) -> str:
     """Return the package of a call's function, or "" for the user's."""
     return name_package(_get_function(call).code.co_filename)
 
 
-def _list_calls(cause: Span) -> list[Span]:
+def _list_calls(cause: Span) -> list[Part]:
     """Return the calls of subjects that began for a cause, in order.  Constructors count only in a start, where they recover the state."""
     left_out = ("<",) if cause.kind == "start" else ("<", "__init__", "__post_init__", "__new__")
-    calls = [step for step in cause.walk() if step.seen and step.is_subject and not step.is_continued]
+    calls = [step for step in cause.select(Part) if step.is_subject and not step.is_continued]
     return [call for call in calls if not _get_function(call).code.co_name.startswith(left_out)]
 
 
-def _group_paths(spans: Iterable[Span]) -> dict[SourceLine, set[tuple[SourceLine, ...]]]:
+def _group_paths(events: Iterable[Event]) -> dict[SourceLine, set[tuple[SourceLine, ...]]]:
     """Return the different stacks that lead to each innermost line."""
     paths: defaultdict[SourceLine, set[tuple[SourceLine, ...]]] = defaultdict(set)
-    for stack in filter(None, (span.stack for span in spans)):
+    for stack in filter(None, (event.lines for event in events)):
         # The user's callers are left out, or a package's function that they call from many places would count many times.
         runs = _split_by_package(stack)
         own = next((place for place, run in enumerate(runs) if place and not name_package(run[0].file)), len(runs))

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import PurePosixPath
 
 from ....properties.invariants.safety import DEATHS
-from ....report.formatting import seconds
+from ....report.formatting import list_paths, seconds
 from ....report.wire import LOCK_NAME, Entry, HeldLock, find_held_locks, list_entries
 from ....sim.recording.trace import TraceEvent
 
@@ -58,7 +58,7 @@ def find_lock_files(trace: Sequence[TraceEvent]) -> Iterator[TraceEvent]:
     for event in trace:
         if event.kind != "disk" or "failed" in event.detail:
             continue
-        path = str(event.detail["path"]).partition(" -> ")[0]
+        path = list_paths(event)[0]
         if event.detail["operation"] in ("create", "mkdir") and LOCK_NAME.search(PurePosixPath(path).name):
             created[event.host, path] = event
         elif event.detail["operation"] in ("remove", "rmdir", "rename") and (event.host, path) in created:

@@ -16,10 +16,10 @@ from msgspec.structs import replace
 
 from ....report.failures.story import StoryRow
 from ....report.formatting import clean
-from ..spans.span import Span
+from ..table.events import Span
 from .context import Context
-from .places import TracedRun
 from .steps import RARE, Reason, Step, StepFinder
+from .traced_run import TracedRun
 
 __all__ = ["choose_steps"]
 

@@ -11,7 +11,7 @@ from collections import defaultdict
 from operator import itemgetter
 
 from ....sim.kernel.tcp import TcpConnection
-from .span import Span
+from .events import Span
 
 __all__ = ["Streams", "is_answer_to", "pair"]
 

@@ -10,16 +10,16 @@ from typing import Any
 
 from ....properties._secrets.masking import LONGEST_SECRET, mask, mask_bytes, note_text
 from ....properties.rendering import abbreviate_literals
+from ....report.answers.rows import CallRow
 from ....report.formatting import short
 from ....report.value_secrets import note_named_secrets
 from ..changes.snapshots import RUNTIME, Copier, Node, format_part, format_snapshot
 from ..changes.tracer import Call, Tracer
 from ..recording import get_type_name
+from .events import Named, SeenCall
 
-__all__ = ["Formatted", "Named", "Values"]
+__all__ = ["Formatted", "Values"]
 
-Named = tuple[tuple[str, object], ...]
-"""The names and the copies of some variables."""
 _WIDTH, _UNLIMITED = 60, 1 << 40
 _DEEPEST = 30
 
@@ -35,7 +35,7 @@ class Values(Copier):
 
     def __init__(self, tracer: Tracer, *, full: bool, compares: bool = False) -> None:
         super().__init__(tracer.layouts)
-        self._identities = tracer.identities
+        self._tracer = tracer
         self._is_whole = full or compares
         self._full = full
         self._opaque = RUNTIME
@@ -62,6 +62,18 @@ class Values(Copier):
         """Copy the arguments of a call that starts."""
         return tuple((name, self.take(call.function.scope.find(frame, (name,)).value, name)) for name in call.function.parameters)
 
+    def note_error(self, seen: SeenCall, frame: FrameType, error: object) -> None:
+        """Keep an exception, in case it ends a call."""
+        seen.result = seen.errors[frame.f_lasti] = self.take(error)
+
+    def note_end(self, seen: SeenCall, frame: FrameType, result: object, *, raised: bool) -> None:
+        """Keep the outcome of a call."""
+        seen.raised, seen.ended = raised, self._tracer.world.now
+        if raised:  # a `finally` may have caught another exception since
+            seen.result = seen.errors.get(frame.f_lasti, seen.result)
+        else:
+            seen.result = self.take(result)
+
     def format(self, snapshot: object, name: str = "", width: int = _WIDTH) -> str:
         """Mask a copy, also by the name of its variable, and then cut it."""
         limit = _UNLIMITED if self._full else width
@@ -81,6 +93,17 @@ class Values(Copier):
     def format_all(self, variables: Named) -> tuple[tuple[str, str], ...]:
         """Format several variables."""
         return tuple((name, self._format_beside_others(snapshot, name)) for name, snapshot in variables)
+
+    def format_call(self, seen: SeenCall, depth: int = 0) -> CallRow:
+        """Return the row of a call."""
+        call, function = seen.call, seen.call.function
+        source = function.locate(function.code.co_firstlineno)
+        row = CallRow(call.number, call.time, call.host, depth, function.name, source, self.format_all(seen.arguments), count=seen.count)
+        row.cause = None if seen.cause is None else seen.cause.index
+        if seen.ended is not None:
+            row.outcome = "raised" if seen.raised else "returned"
+            row.result, row.ended = self.format(seen.result, function.code.co_name), seen.ended
+        return row
 
     def _format_beside_others(self, snapshot: object, name: str) -> str:
         if isinstance(snapshot, bytes) and not self._full:
@@ -114,7 +137,7 @@ class Values(Copier):
         self._levels -= 1
         snapshot = super()._copy_object(value, depth if self._levels >= 0 else min(depth, 1))
         self._levels += 1
-        label = self._identities.label(value)
+        label = self._tracer.identities.label(value)
         if not label or not isinstance(snapshot, Node) or snapshot.kind not in ("object", "opaque"):
             return snapshot
         if snapshot.kind == "opaque":

@@ -1,4 +1,4 @@
-"""Pass the events of Python in process hosts to an inquiry, as if they had happened here.  `guest/killpoint_tracer.py` sends them.
+"""Pass the events of Python in process hosts to a recorder, as if they had happened here.  `guest/killpoint_tracer.py` sends them.
 
 Frames, code and exception classes have stand-ins, and values arrive as text.  So both kinds of host share one selection and folding.
 """
@@ -55,9 +55,9 @@ def _is_dropped(call: Call | None) -> bool:
 class ProcessEvents:
     """The events of one process host.  `sites` has the calling statements of each root of a tree, by its number."""
 
-    def __init__(self, inquiry: Any, machine: Any) -> None:
-        self._inquiry, self._tracer, self._machine = inquiry, inquiry.tracer, machine
-        question, subject = inquiry.question, inquiry.subject
+    def __init__(self, recorder: Any, machine: Any) -> None:
+        self._recorder, self._tracer, self._machine = recorder, recorder.tracer, machine
+        question, subject = recorder.question, recorder.subject
         self.is_asked = question.kind != "writes" and question.host in (None, machine.name)
         if isinstance(subject, int) and subject not in list_call_numbers(machine):
             self.is_asked = False
@@ -69,7 +69,7 @@ class ProcessEvents:
 
     def list_notes(self) -> list[str]:
         """Return what the answer lacks of this host."""
-        question, name = self._inquiry.question, self._machine.name
+        question, name = self._recorder.question, self._machine.name
         if self.is_asked and not self.host.has_calls:
             return [f"{name} ran no Python code that can be traced. Ask for its `traffic`."]
         if self._is_incomplete:
@@ -82,7 +82,7 @@ class ProcessEvents:
         return notes
 
     def _is_open(self) -> bool:
-        return bool(self._inquiry.question.covers(self._machine.name, self._machine.world.now))
+        return bool(self._recorder.question.covers(self._machine.name, self._machine.world.now))
 
     def _receive(self, event: str, *fields: Any) -> None:
         if self._tracer.is_over:
@@ -90,7 +90,7 @@ class ProcessEvents:
         if event == "enter":
             self._enter(*fields)
         elif event == "callee":
-            self._inquiry.enter(None, self._create_call(fields[0], fields[1], self._find_call(*fields[2])))
+            self._recorder.enter(None, self._create_call(fields[0], fields[1], self._find_call(*fields[2])))
         elif event == "function":
             self._find_function(*fields)
         elif event == "secret":
@@ -125,28 +125,28 @@ class ProcessEvents:
         call.function.parameters = tuple(arguments)
         call.function.code.co_lines = partial(zip, lines, lines, lines)
         self._tracer.calls[pid, number] = call
-        self._inquiry.enter(_Frame(0, 0, arguments), call)
+        self._recorder.enter(_Frame(0, 0, arguments), call)
         if _is_dropped(call) and not _is_dropped(parent):
             self.host.close_level(level)
             self._has_dropped |= level > 0
-        if sites and call.state is not None and len(self.sites) < self._inquiry.limit:
+        if sites and call.state is not None and len(self.sites) < self._recorder.limit:
             self.sites[number] = [f"{at} #{outer}: {short(linecache.getline(at.file, at.line).strip(), 90)}" for at, outer in sites]
 
     def _continue(self, event: str, pid: int, call: Call, frame: _Frame, fields: tuple[Any, ...]) -> None:
-        inquiry = self._inquiry
+        recorder = self._recorder
         space = (self._machine.index << 32 | pid) << 64  # forks have equal addresses
         if event == "fail":
-            inquiry.fail(frame, call, Formatted(fields[0]), None)
+            recorder.fail(frame, call, Formatted(fields[0]), None)
         elif event == "meet":
             address, name, base, message, has_passed = fields
-            inquiry.meet(frame, call, space + address, _create_error_class(name, base), lambda: message, has_passed=has_passed)
+            recorder.meet(frame, call, space + address, _create_error_class(name, base), lambda: message, has_passed=has_passed)
         elif event == "leave":
             result, raised, hidden = fields
             if hidden and (branch := getattr(call.state, "branch", call.state)) is not None:
                 branch.dropped += hidden
-            inquiry.leave(frame, call, Formatted(result), raised=raised)
+            recorder.leave(frame, call, Formatted(result), raised=raised)
             del self._tracer.calls[pid, call.number]
-        elif call.wants_lines and inquiry.question.kind == "errors":
-            inquiry.advance(frame, call, fields[0] and [space + address for address in fields[0]])
+        elif call.wants_lines and recorder.question.kind == "errors":
+            recorder.advance(frame, call, fields[0] and [space + address for address in fields[0]])
         elif call.wants_lines:
-            inquiry.step(frame, call)
+            recorder.step(frame, call)

@@ -39,8 +39,8 @@ from ....sim.threaded import SimThread, here, locks
 from ....sim.trio_engine import resolve_channel
 from ..changes.places import Scope
 from ..changes.tracer import Hook, Tracer
+from .events import Event, Misread, Span, Table
 from .messages import Streams, is_answer_to, pair
-from .span import Span
 
 __all__ = ["Causes"]
 
@@ -58,17 +58,10 @@ def _find_code(function: Any) -> CodeType:
 
 
 class Causes:
-    """The causes of one run.  `attach` puts a span below the running functions.
+    """Adds the calls, starts and messages of one run to a `table`.  `attach` puts an event of the running task into its request tree."""
 
-    Attributes:
-        spans: All calls, starts and requests, in order.
-        messages: The message that each send carries, by the index of that event.
-    """
-
-    def __init__(self, tracer: Tracer, attach: Callable[[Span], None]) -> None:
-        self.spans: list[Span] = []
-        self.messages: dict[int | None, Span] = {}
-        self._tracer, self._attach = tracer, attach
+    def __init__(self, tracer: Tracer, table: Table, attach: Callable[[Event], None]) -> None:
+        self._tracer, self._table, self._attach = tracer, table, attach
         self._numbers: dict[Span, int] = {}
         # Tasks and callbacks copy their context, and so inherit the variable.  It holds a number, because a context may outlive the run.
         self._current: ContextVar[int | None] = ContextVar("cause", default=None)
@@ -122,33 +115,35 @@ class Causes:
         if host in self._open_calls:
             return self._open_calls[host]
         number = self._current.get()
-        cause = self._threads.get(id(here.thread)) if number is None else self.spans[number]
+        cause = self._threads.get(id(here.thread)) if number is None else self._table.causes[number]
         if host == THIEF and cause is not None and cause.kind == "call":  # unlike a client, the thief works on between its operations
             cause = None
         return cause if cause is not None and cause.host == host else self._find_start(host)
 
     def _find_start(self, host: str) -> Span:
         if host not in self._starts:  # the first starts come before the tracing
-            self._starts[host] = self._add_cause(Span("start", host, 0.0, 0))
+            self._starts[host] = self._add_cause(Span("start", host=host))
         return self._starts[host]
 
     def note_event(self, event: TraceEvent) -> None:
         """Record the start of a host, the start and the end of a call, a message or a delivery."""
         host = str(event.host)
         if event.kind in ("start", "restart"):
-            self._starts[host] = self._add_cause(Span("start", host, event.time, event.index, event=event))
+            self._starts[host] = self._add_cause(Span("start", host=host, time=event.time, index=event.index, event=event))
             self._open_calls.pop(host, None)
             self._unanswered.pop(host, None)
         elif event.kind == "invoke":
-            self._open_calls[host] = self._calls[event.index] = self._add_cause(Span("call", host, event.time, event.index, event=event))
+            self._open_calls[host] = self._calls[event.index] = self._add_cause(
+                Span("call", host=host, time=event.time, index=event.index, event=event)
+            )
         elif event.kind == "complete" and event.cause in self._calls:
             if self._open_calls.get(host) is self._calls[event.cause]:
                 del self._open_calls[host]
         elif event.kind == "send" and self._sending:
             self._note_send(event, *self._sending)
             self._sending = []
-        elif event.kind == "deliver" and event.cause in self.messages:
-            self._note_delivery(event, self.messages[event.cause])
+        elif event.kind == "deliver" and event.cause in self._table.messages:
+            self._note_delivery(event, self._table.messages[event.cause])
 
     def _note_delivery(self, event: TraceEvent, message: Span) -> None:
         segment = segment_of(event.detail)
@@ -159,14 +154,15 @@ class Causes:
             self._unanswered[message.host].append(message)
 
     def _add_cause(self, span: Span) -> Span:
-        self._numbers[span] = len(self.spans)
-        self.spans.append(span)
+        self._numbers[span] = len(self._table.causes)
+        self._table.causes.append(span)
+        self._table.add(span)
         return span
 
     # -- sending ----------------------------------------------------------------------------------
 
-    def _find_sending_cause(self, sender: str, previous: Span | None = None) -> Span:
-        """Return the cause of a message.  `previous` is the last one on its connection.
+    def find_cause(self, sender: str, previous: Span | None = None) -> Span:
+        """Return the cause of what a host does now.  For a message, `previous` is the last one on its connection.
 
         The tasks of a process host are not visible.  Its connection stays with a request until that is answered.
         """
@@ -183,9 +179,10 @@ class Causes:
 
     def _add_message(self, sender: str, receiver: str, cause: Span, answers: Span | None) -> Span:
         world = self._tracer.world
-        message = Span("request", receiver, world.now, world.event_log.index + 1, cause, sender=sender)
+        message = Span("request", host=receiver, time=world.now, index=world.event_log.index + 1, cause=cause, sender=sender)
         if answers is not None:
             pair(answers, message)
+            self._table.add(message)
         else:
             self._add_cause(message)
         if len(cause.list_causes()) > _LONGEST_CHAIN:
@@ -204,7 +201,7 @@ class Causes:
 
     def _note_send(self, event: TraceEvent, form: int, number: int) -> None:
         sender, receiver = str(event.host), str(event.detail["to"])
-        cause = self._find_sending_cause(sender)
+        cause = self.find_cause(sender)
         answers = None
         if form == REPLY:
             answers = self._requests.get((receiver, number))
@@ -221,14 +218,14 @@ class Causes:
 
     def _add_send(self, message: Span, index: int) -> None:
         message.sends.append(index)
-        self.messages[index] = message
+        self._table.messages[index] = message
 
     def _on_write(self, frame: FrameType) -> None:
         [connection] = self._read(frame, "self")
         sender, receiver = connection.stack.machine.name, connection.peer_name
         previous = self._streams.find_written(connection, connection.sent)
         read = self._streams.find_read(*self._streams.locate_read(connection))
-        cause = self._find_sending_cause(sender, previous)
+        cause = self.find_cause(sender, previous)
         is_traced = self._is_running(sender)
         if previous is not None and self._continues(previous, read, cause if is_traced else previous.cause):
             return
@@ -255,7 +252,7 @@ class Causes:
         index = self._tracer.world.event_log.index + 1
         self._sending = []
         if segment.kind == "datagram":
-            cause = self._find_sending_cause(machine.name)
+            cause = self.find_cause(machine.name)
             self._add_send(self._add_message(machine.name, target.name, cause, cause if is_answer_to(cause, target.name) else None), index)
         elif segment.kind == "data":
             # Noise may have merged several writes.
@@ -274,7 +271,9 @@ class Causes:
         current = self.find_current()
         if current is self._open_calls.get(current.host) and cause is not current and message.request is not None:
             world = self._tracer.world
-            self._attach(Span("read", current.host, world.now, world.event_log.index, current, answer=message))
+            read = Misread(message, host=current.host, time=world.now, index=world.event_log.index, cause=current)
+            self._table.add(read)
+            self._attach(read)
         elif cause is not None:
             self._work_for(cause)
 
@@ -287,7 +286,7 @@ class Causes:
         return self._await_result(self._on_message, frame)
 
     def _on_message(self, _frame: FrameType, message: Delivery) -> None:
-        self._take(self.messages.get(message.index))
+        self._take(self._table.messages.get(message.index))
 
     def _on_read(self, frame: FrameType, data: bytes | None) -> None:
         connection, is_peek = self._read(frame, "self", "peek")

@@ -7,6 +7,7 @@ from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import chain
+from math import inf
 from typing import NamedTuple
 
 from ....properties.history import Incident, Observe, Operation
@@ -16,10 +17,11 @@ from ....report.wire import label_server_traffic
 from ....sim.base.frames import is_installed
 from ....sim.record import Record
 from ..items import Items, find_items
-from .recorder import SpanInquiry
-from .span import Span
+from ..table.budget import Budget
+from ..table.events import Change, Event, Part, Span
+from ..table.functions import TreeRecorder
 
-__all__ = ["Choice", "choose_trees", "find_observing_causes", "list_wanted_events"]
+__all__ = ["Choice", "choose_trees", "find_observing_causes", "plan_budget"]
 
 _FIRST = 4
 """The trees of each reason that come before those of the next reason."""
@@ -34,7 +36,7 @@ class Choice(NamedTuple):
     """The root of a tree.  `change` is the step of it whose variable a request of the evidence mentions."""
 
     root: Span
-    change: Span | None = None
+    change: Change | None = None
 
 
 def _list_calls(record: Record, items: Items) -> tuple[list[Operation], list[Operation]]:
@@ -64,22 +66,24 @@ def _revokes(event: Observe, host: object, key: object) -> bool:
     return (host, key) in (event.values.get("revoked_there"), (event.host, event.values.get("revoked")))
 
 
-def list_wanted_events(record: Record) -> frozenset[int]:
-    """Return the events whose surroundings a trace of a long run should keep."""
+def plan_budget(record: Record, end: float = inf) -> Budget:
+    """Return a budget that prefers the calls and events of the evidence, the faults, and the events before `end`."""
     calls = [call for calls in _list_calls(record, find_items(record)) for call in calls[:_FIRST]]
     last = record.trace[-1].index if record.trace else record.statistics.events
-    return frozenset([*(call.invoked for call in calls), *_list_events(record)[:_FIRST], last])
+    faults = [strike.index for strike in record.strikes if strike.struck]
+    faults += [event.index for event in record.history if isinstance(event, Incident) and event.kind in ("restart", "heal", "resume")]
+    return Budget({*(call.invoked for call in calls), *_list_events(record)[:_FIRST], last}, faults, min(last, end))
 
 
-def choose_trees(record: Record, inquiry: SpanInquiry) -> tuple[list[Choice], list[Choice]]:
+def choose_trees(record: Record, recorder: TreeRecorder) -> tuple[list[Choice], list[Choice]]:
     """Return the trees that concern the failure, the most direct first, and the other calls and rare requests.
 
     The order is: the evidence, the writers of its values, the restarts, and the last changes of the variables that those trees mention.
     """
-    spans, items = inquiry.causes.spans, find_items(record)
+    spans, items = recorder.table.causes, find_items(record)
     calls = {span.index: span for span in spans if span.kind == "call"}
     named, writers = ([calls[each.invoked] for each in some if each.invoked in calls] for some in _list_calls(record, items))
-    observed = list(find_observing_causes(record, inquiry))
+    observed = list(find_observing_causes(record, recorder))
     background = _read_background(record, spans)
     restarts = [span for span in reversed(spans) if span.event is not None and span.event.kind == "restart"]
     reasons = [named, observed, writers, _find_carriers(background, items), restarts]
@@ -105,24 +109,24 @@ def _find_root(cause: Span) -> Span:
     return inner[-1] if inner and outermost.kind == "start" else outermost
 
 
-def find_observing_causes(record: Record, inquiry: SpanInquiry) -> Iterator[Span]:
+def find_observing_causes(record: Record, recorder: TreeRecorder) -> Iterator[Span]:
     """Yield the cause of each observation or crash of the evidence."""
     hosts = {event.index: str(event.host) for event in record.history if isinstance(event, Incident) and event.kind == "crash"}
     for index in _list_events(record):
-        if index in hosts and hosts[index] in inquiry.raising:
-            yield inquiry.raising[hosts[index]]
-        elif index in inquiry.outputs:
-            yield _find_trigger(inquiry.outputs[index])
+        if index in hosts and hosts[index] in recorder.raising:
+            yield recorder.raising[hosts[index]]
+        elif index in recorder.table.outputs:
+            yield _find_trigger(recorder.table.outputs[index])
 
 
-def _find_trigger(step: Span) -> Span:
+def _find_trigger(step: Event) -> Span:
     """Return the cause of a step.  For background work, return the last request that its task had sent, if there is one."""
     cause = step.cause
     assert cause is not None
     if cause.kind != "start":
         return cause
     # The thief's own frames are not traced, so each of its requests has another outermost function.
-    sent = [span for span in (step.callers or (cause,))[0].walk() if span.kind == "request" and span.index <= step.index]
+    sent = [span for span in (step.callers[0] if step.callers else cause).list_requests() if span.index <= step.index]
     return max(sent, key=lambda span: span.index, default=cause)
 
 
@@ -140,7 +144,7 @@ def _read_background(record: Record, spans: Sequence[Span]) -> dict[Span, str]:
 
 def _classify(request: Span, text: str) -> tuple[object, ...]:
     """Return the functions that sent and served a request, and the start of its text without numbers."""
-    functions = dict.fromkeys(step.seen.call.function.name for step in (*request.callers, *request.walk()) if step.seen)
+    functions = dict.fromkeys(step.seen.call.function.name for step in (*request.callers, *request.select(Part)))
     return _NUMBERED.sub("#", text)[:40], *functions
 
 
@@ -163,20 +167,18 @@ def _find_rare(record: Record, background: Mapping[Span, str]) -> list[Span]:
     return [_find_root(span) for span in sorted(rare, key=lambda span: -span.index)]
 
 
-def _find_last_changes(roots: Sequence[Span], spans: Sequence[Span], since: int) -> list[Span]:
+def _find_last_changes(roots: Sequence[Span], spans: Sequence[Span], since: int) -> list[Change]:
     """Return the last change of each variable that the user's functions in some trees mention, if another tree has made it.
 
     Changes before the event `since` are left out, because every run has them.
     """
-    changes: defaultdict[tuple[str, str], list[Span]] = defaultdict(list)
-    for step in sorted((step for span in spans for step in span.walk() if step.change), key=lambda step: step.index):
-        assert step.change is not None
-        if step.index >= since and not isinstance(step.change.new, float):  # a float is usually a timer
-            changes[step.host, step.change.name.rpartition(".")[2]].append(step)
-    found: dict[Span, Span] = {}
+    changes: defaultdict[tuple[str, str], list[Change]] = defaultdict(list)
+    for step in sorted((step for span in spans for step in span.select(Change)), key=lambda step: step.index):
+        if step.index >= since and not isinstance(step.new, float):  # a float is usually a timer
+            changes[step.host, step.name.rpartition(".")[2]].append(step)
+    found: dict[Span, Change] = {}
     for root in roots:
         for function in _walk_own_functions(root):
-            assert function.seen is not None
             code = function.seen.call.function.code
             for name in (*code.co_names, *code.co_varnames, *code.co_cellvars, *code.co_freevars):
                 earlier = changes.get((function.host, name), [])
@@ -186,10 +188,10 @@ def _find_last_changes(roots: Sequence[Span], spans: Sequence[Span], since: int)
     return list(found.values())
 
 
-def _walk_own_functions(root: Span) -> Iterator[Span]:
+def _walk_own_functions(root: Span) -> Iterator[Part]:
     """Yield the user's functions in a tree.  The requests of a start are trees of their own."""
     for step in reversed(list(root.walk())):
-        if step.seen is not None and not is_installed(step.seen.call.function.code.co_filename):
+        if isinstance(step, Part) and not is_installed(step.seen.call.function.code.co_filename):
             yield step
-        elif step.kind == "request" and root.kind != "start":
+        elif isinstance(step, Span) and step.kind == "request" and root.kind != "start":
             yield from _walk_own_functions(step)
