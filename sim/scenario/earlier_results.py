@@ -74,11 +74,18 @@ class EarlierResults:
 
     def __init__(self) -> None:
         self._results: list[tuple[str, Mapping[str, Value], Value]] = []
+        self._operations: set[str] = set()
 
     def add(self, operation: str, arguments: Mapping[str, Value], result: Value) -> None:
         """Keep the result of a successful call."""
         if result is not None:
             self._results.append((operation, arguments, result))
+            self._operations.add(operation)
+
+    def can_serve(self, spec: OperationSpec) -> bool:
+        """Return False if an argument of the operation needs a result of operations that have returned none."""
+        sources = [source for source in spec.arguments.values() if type(source) is EarlierSource]
+        return not any(self._operations.isdisjoint(source[0].operations) for source in sources)
 
     def resolve(self, spec: OperationSpec, arguments: Mapping[str, Value]) -> Mapping[str, Value] | None:
         """Return the arguments with values in place of references, or None if one has no result.  With too few, the oldest counts."""

@@ -2,16 +2,17 @@
 
 Operations are divided into writes and reads by their declared effects, or else by their names and arguments.  A wrong guess only makes
 calls less well aimed.  A call can be **about** an earlier write, and then takes that write's key.  That serves `any_key` and fixed keys
-alike, and does nothing without keys.
+alike.  An `earlier` argument takes that write's result.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
-from ....properties.history import OK, Outcome, Value
+from ....properties.history import FAIL, OK, Outcome, Value
 from ....sim.scenario import Effect, OperationSpec
+from ....sim.scenario.earlier_results import Earlier, takes_earlier
 from ....sim.scenario.keys import is_pool, is_read, list_chosen_keys, list_readers
 from ....sim.scenario.unique_values import has_unique
 from ....sim.schedule import Call
@@ -96,16 +97,19 @@ class Callers:
                 self.acknowledged = attempt
 
     def _start(self, client: str, specs: Sequence[OperationSpec], hosts: Sequence[str], about: Attempt | None) -> Attempt:
-        random = self._ctx.random
+        random, session = self._ctx.random, self._run.session
+        specs = list(filter(session.has_results_for, specs)) or specs
         (spec,) = random.choices(specs, [spec.weight for spec in specs])
         arguments = dict(self._ctx.calls.call(0.0, spec, random).arguments)
         if about is not None:
-            arguments |= self._copy_key(about.call, spec)
+            arguments |= self._copy_key(about.call, spec) | _refer_to_result(about.call, arguments)
         for name, pool in spec.arguments.items():
             if is_pool(pool) and arguments[name] in self._ctx.hosts:
                 arguments[name] = random.choice([host for host in hosts if host in pool] or pool)
         attempt = self._open[client] = Attempt(Call(0.0, client, spec.name, arguments))
         self._run.apply(attempt.call)
+        if takes_earlier(spec) and not attempt.has_ended() and session.is_idle(client):  # it was skipped, so its end would never come
+            self._open.pop(client).outcome = FAIL
         return attempt
 
     def _copy_key(self, write: Call, spec: OperationSpec) -> dict[str, Value]:
@@ -122,6 +126,12 @@ class Callers:
             if not self._readers or any(name in reader.arguments for reader in self._readers):
                 key[name] = write.arguments[name]
         return key
+
+
+def _refer_to_result(write: Call, arguments: Mapping[str, Value]) -> dict[str, Value]:
+    """Return the arguments that take the latest result of a write's operation, such as the id that it has created."""
+    references = {name: value for name, value in arguments.items() if type(value) is Earlier}
+    return {name: replace(each, back=0) for name, each in references.items() if write.operation in each.operations}
 
 
 def divide_operations(operations: Mapping[str, OperationSpec]) -> tuple[list[OperationSpec], list[OperationSpec]]:
