@@ -81,12 +81,6 @@ class ProcessApp(ProcessProgram):
         return f"app({str(self.command.target)!r}, process=True)"
 
     @property
-    def is_python(self) -> bool:
-        """True for a Python script, module or function."""
-        target = str(self.command.entry_point)
-        return target.endswith(".py") or "/" not in target
-
-    @property
     def restarts(self) -> bool:
         """True if the app has a restart policy."""
         return self.command.restart.on_failure

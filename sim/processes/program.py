@@ -49,11 +49,6 @@ class ProcessProgram(ABC):
         """True if noise can delay the processes at scheduling points."""
         return self.is_app
 
-    @property
-    def is_python(self) -> bool:
-        """True if the first process is known to run Python."""
-        return False
-
     @abstractmethod
     def prepare_among(self, name: str, programs: Mapping[str, object], loop: str) -> None:
         """Prepare the host `name` for a run.  `programs` has the programs of all hosts.  Only the first call in a process is slow.
