@@ -41,7 +41,7 @@ if TYPE_CHECKING:
     from .models.unordered_queue import UnorderedQueue
     from .models.versioned_register import VersionedRegister
     from .specification import Call, Refusal, Specification, SpecificationError, State, UnknownFunctionError
-    from .verdict import Evidence, Monitor, Property, Status, Verdict, verdict_of
+    from .verdict import Evidence, Monitor, Property, Status, Verdict, type_line, verdict_of
     from .workloads import (
         Bank,
         CausalReverse,
@@ -136,6 +136,7 @@ __all__ = [
     "graph_property",
     "highest_before",
     "ordered_pairs",
+    "type_line",
     "verdict_of",
 ]
 
@@ -161,7 +162,7 @@ _NAMES_BY_MODULE = {
     "models.sets": ("GrowSet", "Set"),
     "specification": ("Call", "Refusal", "Specification", "SpecificationError", "State", "UnknownFunctionError"),
     "models.kv": ("KeyValue", "Mutex"),
-    "verdict": ("Evidence", "Monitor", "Property", "Status", "Verdict", "verdict_of"),
+    "verdict": ("Evidence", "Monitor", "Property", "Status", "Verdict", "type_line", "verdict_of"),
     "models.versioned_register": ("VersionedRegister",),
     "workloads": (
         "Bank",

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Literal
 
 import msgspec
 
-__all__ = ["EvidenceRow", "RowKind", "TypedLine", "collect_rows", "type_line"]
+__all__ = ["EvidenceRow", "RowKind", "TypedLine", "collect_rows", "link_events", "type_line"]
 
-RowKind = Literal["text", "call", "omission", "model", "frame", "idle", "reply"]
+RowKind = Literal["text", "call", "omission", "model", "frame", "idle", "reply", "check"]
 
 
 class EvidenceRow(msgspec.Struct, frozen=True):
@@ -19,10 +19,11 @@ class EvidenceRow(msgspec.Struct, frozen=True):
         text: The line.
         kind: `call` for a row in a table of calls, `omission` for a count of the rows that such a table leaves out, `model` for the
             state or the answer of a model, `frame` for a frame of a stack, `idle` for a task that seems healthy, `reply` for an
-            HTTP error, or `text`.
+            HTTP error, `check` for the failed line of a rule or an invariant, or `text`.
         operation: The id of the operation that the line is about, or None.
         refusal: Why no order has a place for that operation, or "".
         file: The source file of a frame.
+        event: The index of the event that the line is about, or None.
     """
 
     text: str
@@ -30,6 +31,7 @@ class EvidenceRow(msgspec.Struct, frozen=True):
     operation: int | None = None
     refusal: str = ""
     file: str = ""
+    event: int | None = None
 
 
 class TypedLine(str):
@@ -39,11 +41,25 @@ class TypedLine(str):
     row: EvidenceRow
 
 
-def type_line(text: str, kind: RowKind, operation: int | None = None, *, refusal: str = "", file: str = "") -> TypedLine:
-    """Return `text` with its meaning."""
+def type_line(
+    text: str, kind: RowKind = "text", operation: int | None = None, *, event: int | None = None, refusal: str = "", file: str = ""
+) -> TypedLine:
+    """Return a line for `Evidence.lines` that is about the `operation` with this id, or the `event` with this index.
+
+    A report then adds no row of its own for that operation or event, and a page links the line to it.  The other arguments are for the
+    built-in checkers.
+
+    >>> type_line("c1 read an old value", operation=3).row.operation
+    3
+    """
     line = TypedLine(text)
-    line.row = EvidenceRow(text, kind, operation, refusal, file)
+    line.row = EvidenceRow(text, kind, operation, refusal, file, event)
     return line
+
+
+def link_events(lines: Sequence[str], events: Sequence[int]) -> tuple[str, ...]:
+    """Return the lines, of which each of the first is about one of the `events`."""
+    return *(type_line(line, "text", event=event) for line, event in zip(lines, events, strict=False)), *lines[len(events) :]
 
 
 def collect_rows(lines: Iterable[str]) -> tuple[EvidenceRow, ...]:

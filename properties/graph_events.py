@@ -140,7 +140,7 @@ def merge_events(history: History, trace: Iterable[TraceEventLike]) -> Iterator[
             yield traced
 
 
-HIDDEN = frozenset({"boundary", "traceback", "output", "printed_errors", "incarnation", "segment", "sent"})
+HIDDEN = frozenset({"boundary", "traceback", "frames", "output", "printed_errors", "incarnation", "segment", "sent"})
 
 
 def describe_event(event: TraceEventLike) -> str:

@@ -27,7 +27,7 @@ from typing import Any, ClassVar, TypeAlias, overload
 from .graph import HistoryGraph, Node, TraceEventLike, describe_event, graph_of, operations_of
 from .history import OK, Complete, Event, History, Incident, Invoke, Observe, Operation, render
 from .judged import Judged, Need
-from .verdict import Evidence, Monitor, Status, Verdict
+from .verdict import Evidence, Monitor, Status, Verdict, type_line
 
 __all__ = ["GraphProperty", "Violation", "graph_property", "highest_before", "ordered_pairs"]
 
@@ -138,9 +138,9 @@ def _build_evidence(violation: Violation, graph: HistoryGraph) -> Evidence:
         item = graph.nodes[node][node[0]]
         if isinstance(item, Operation):
             end = "" if item.completed_at is None else f" {item.completed_at:.3f} s"
-            lines.append(f"{item.describe()}   {item.invoked_at:.3f} s ..{end}")
+            lines.append(type_line(f"{item.describe()}   {item.invoked_at:.3f} s ..{end}", "text", item.id))
         else:
-            lines.append(f"{item.host or '-'} {describe_event(item)}   {item.time:.3f} s")
+            lines.append(type_line(f"{item.host or '-'} {describe_event(item)}   {item.time:.3f} s", "text", event=item.index))
     operations, events = (tuple(number for sort, number in violation.nodes if sort == wanted) for wanted in ("operation", "event"))
     return Evidence(violation.kind, tuple(lines), operations, events)
 

@@ -24,7 +24,7 @@ import msgspec
 from .history import Event, Incident, Observe
 from .invariants.selectors import exemption_reason
 from .judged import Judged, Need
-from .verdict import Evidence, Status, Verdict
+from .verdict import Evidence, Status, Verdict, link_events
 
 __all__ = ["ElectionSafety", "LeaderCompleteness", "LogMatching", "PersistentState", "StateMachineSafety"]
 
@@ -123,7 +123,8 @@ class _RaftMonitor:
 
     def invalid_verdict(self, kind: str, reason: str, lines: tuple[str, ...], *events: Observe) -> Verdict:
         hosts = tuple(dict.fromkeys(event.host for event in events))
-        evidence = Evidence(kind, lines, events=tuple(event.index for event in events), hosts=hosts)
+        indices = tuple(event.index for event in events)
+        evidence = Evidence(kind, link_events(lines, indices), events=indices, hosts=hosts)
         return Verdict(self.name, Status.INVALID, reason, evidence)
 
 

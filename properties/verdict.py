@@ -20,7 +20,7 @@ from typing import Any, Literal, Protocol, TypeVar, get_args, runtime_checkable
 import msgspec
 
 from ._secrets.masking import mask
-from .evidence_rows import EvidenceRow, RowKind, TypedLine, collect_rows, type_line
+from .evidence_rows import EvidenceRow, RowKind, TypedLine, collect_rows, link_events, type_line
 from .history import EVENTS, REVOKE, Event, History, Observe, Operation, is_revocation, normalize_event
 
 __all__ = [
@@ -39,7 +39,7 @@ __all__ = [
     "WaitFrame",
     "flatten_items",
 ]
-__all__ += ["EvidenceRow", "RowKind", "TypedLine", "collect_rows", "type_line"]  # the simulator sees only this module
+__all__ += ["EvidenceRow", "RowKind", "TypedLine", "collect_rows", "link_events", "type_line"]  # the simulator sees only this module
 __all__ += ["has_revoke_method", "is_about_final_state", "kinds_of", "observations_of", "select_for", "takes_revocations", "verdict_of"]
 
 _Item = TypeVar("_Item", bound=Event | Operation)
@@ -88,7 +88,7 @@ class Evidence(msgspec.Struct, frozen=True):
             `in-flight` for calls that never end, `lost` for missing `items`, `stall` for a missed deadline of recovery or service, or
             `other`.  A kind with one of these names is its own category.
         frames: The frames of the stacks in `lines`, which the simulator sets.
-        rows: The meanings of those `lines` that are more than text, which the built-in checkers set.
+        rows: The meanings of those `lines` that are more than text, which `type_line` sets.
 
     Raises:
         ValueError: The category is unknown.

@@ -18,7 +18,7 @@ from ..properties.history import Operation, Outcome, Value, call_text, clients_o
 from ..properties.isolation import Isolation
 from ..properties.linearizability.checker import Linearizable
 from ..properties.linearizability.specialized.multi_register import find_unwritten_reads
-from ..properties.linearizability.specialized.register import NEVER_WRITTEN
+from ..properties.linearizability.specialized.register import NEVER_WRITTEN, NEVER_WRITTEN_TO_KEY
 from ..properties.linearizability.specialized.result import NEVER_ADDED, NEVER_PUT, returned
 from ..properties.models.counter import SIGNS, Counter
 from ..properties.models.independent import Independent
@@ -43,7 +43,7 @@ __all__ = [
 
 WRITES = frozenset({"append", "cas", "put", "write"})
 
-FROM_NOWHERE = (f"{NEVER_WRITTEN} {{}}", NEVER_PUT, NEVER_ADDED)
+FROM_NOWHERE = (f"{NEVER_WRITTEN} {{}}", NEVER_WRITTEN_TO_KEY, NEVER_PUT, NEVER_ADDED)
 """The phrases that specialized checkers use for a value that no operation wrote."""
 
 OPTION = "with the option {} the history is valid: that may be the initial value"

@@ -12,7 +12,7 @@ from __future__ import annotations
 import json
 import os
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from functools import cached_property
 from pathlib import Path
@@ -73,13 +73,15 @@ class UncollectedTests:
 def orphans(folder: Path, tests: Iterable[Explored], others: UncollectedTests | None = None) -> list[Path]:
     """Return the saved failures in `folder` that none of `tests` replays, and that `others` do not mention.
 
-    Files named after a scenario are not orphans, because `killpoint explore` replays them.
+    Files named after a scenario are not orphans, because `killpoint explore` replays them.  No test has to replay a crash script.
     """
     known = list(tests)
     found = []
     for path, schedule in _schedules(folder):
         if "::" in str(schedule.get("scenario")):
             continue  # of a test function, which may be explored only under `--killpoint-all`
+        if _is_of_script(schedule):
+            continue
         name = path.stem.rpartition("-")[0]
         scenario, mutant = _class_name(str(schedule.get("scenario"))), schedule.get("mutant")
         labels = {scenario.lower(), *(test.label.lower() for test in known if test.is_of(schedule))}
@@ -101,6 +103,12 @@ def orphans_of_corpus(folder: Path, tests: Iterable[Explored], others: Uncollect
         if others is None or not others.mention(_class_name(str(schedule.get("scenario")))):
             found.append(path)
     return found
+
+
+def _is_of_script(schedule: Mapping[str, object]) -> bool:
+    """Return True if the scenario is a file, perhaps with its two functions, as in `store.py:save,verify`."""
+    reference = str(schedule.get("scenario"))
+    return reference.endswith(".py") or "," in _class_name(reference)
 
 
 def _class_name(reference: str) -> str:

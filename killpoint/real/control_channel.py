@@ -19,7 +19,7 @@ from typing import Protocol, TypeAlias
 import msgspec
 
 from ..properties.history import Value
-from ..sim.base.frames import innermost_user_frame
+from ..sim.base.frames import innermost_user_frame, list_crash_frames
 from .wire import frame
 
 __all__ = ["UNFIT_VALUE", "BoundaryHit", "ControlChannel", "HostEvent", "Key", "ProcessChannel", "crash_detail", "make_host_event"]
@@ -106,4 +106,5 @@ def crash_detail(error: BaseException) -> Mapping[str, Value]:
         lines = "".join(traceback.format_exception(error)).splitlines()
     except Exception:  # noqa: BLE001  # the program's `__str__` may raise
         message, lines = f"a {type(error).__name__} whose text cannot be made", []
-    return {"error": type(error).__name__, "message": message, "where": where, "traceback": tuple(lines)}
+    frames = list_crash_frames(traceback.extract_tb(error.__traceback__))
+    return {"error": type(error).__name__, "message": message, "where": where, "traceback": tuple(lines), "frames": frames}

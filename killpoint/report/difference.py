@@ -28,7 +28,7 @@ __all__ = ["WINDOW", "Change", "first_difference", "later_changes", "operation_c
 WINDOW = 2000
 """The number of events of each run that are aligned after the first difference."""
 
-_UNSTABLE = {"crash": ("message", "where", "traceback", "output", "printed_errors"), "exit": ("message", "where")}
+_UNSTABLE = {"crash": ("message", "where", "traceback", "frames", "output", "printed_errors"), "exit": ("message", "where")}
 """Details that hold paths and addresses, which differ between equal runs."""
 _COUNTERS = {
     "send": ("boundary",),

@@ -45,6 +45,7 @@ __all__ = [
     "result_text",
     "seconds",
     "short",
+    "split_paths",
     "value_text",
 ]
 
@@ -232,8 +233,13 @@ def connection_fault_text(event: TraceEvent) -> str:
 
 
 def list_paths(event: TraceEvent) -> list[str]:
-    """Return the path of a disk operation, or the old and the new one of a rename.  The stored format of traces has them in one field."""
-    return str(event.detail["path"]).split(" -> ")
+    """Return the path of a disk operation, or the old and the new one of a rename."""
+    return split_paths(str(event.detail["path"]))
+
+
+def split_paths(path: str) -> list[str]:
+    """Split the path of a disk operation.  The stored format of traces has both paths of a rename in one field."""
+    return path.split(" -> ")
 
 
 def process_name(number: int) -> str:

@@ -38,8 +38,7 @@ def list_evidence_rows(verdict: Verdict, history: History | None = None) -> list
     named = [operation for operation in operations if operation.id in wanted]
     rows = [replace(row, text=clean(row.text, 2000)) for row in verdict.evidence.list_rows()]
     listed = {row.operation for row in rows}
-    plain = [row.text for row in rows if row.operation is None]  # a user's property has only such lines, and may begin one with a call
-    unlisted = [one for one in named if one.id not in listed and not any(line.startswith(_list_spellings(one)) for line in plain)]
+    unlisted = [one for one in named if one.id not in listed]
     added = [EvidenceRow(line, "call", one.id) for one, line in zip(unlisted, operation_lines(unlisted, operations), strict=True)]
     return [replace(row, text=f"    {row.text}") for row in (*added, *rows)]
 
@@ -59,12 +58,6 @@ def operation_lines(operations: Sequence[Operation], history: Sequence[Operation
 
 def _format_call(operation: Operation) -> str:
     return clean(f"{operation.process} {call_text(operation.function, operation.argument)}", 100)
-
-
-def _list_spellings(operation: Operation) -> tuple[str, ...]:
-    """Return the texts with which a checker may begin the row of an operation: `c1 put('k', 1)` and `c1 put(('k', 1))`."""
-    calls = call_text(operation.function, operation.argument), f"{operation.function}({render(operation.argument)})"
-    return tuple(clean(f"{operation.process} {call}", 2000) for call in calls)
 
 
 def _format_outcome(operation: Operation, *, finds: bool) -> str:

@@ -29,7 +29,7 @@ from typing import Any, ClassVar, NamedTuple, cast
 from ...properties.history import Event, Incident, Invoke, Observe, Operation, Outcome, Value
 from ...properties.invariants.selectors import Pairing, exemption_reason, format_items
 from ...properties.judged import Judged
-from ...properties.verdict import Evidence, Monitor, Status, Verdict, flatten_items
+from ...properties.verdict import Evidence, Monitor, Status, Verdict, flatten_items, type_line
 
 __all__ = [
     "DAMAGING",
@@ -260,7 +260,7 @@ class _SearchProperty:
         self, kind: str, reason: str, *operations: Operation, lines: Sequence[str] = (), items: Sequence[object] = ()
     ) -> Verdict:
         """Build an invalid verdict with `operations` as its evidence."""
-        told = tuple(lines) or tuple(f"{one.describe()}, {one.invoked_at:.3f} s" for one in operations)
+        told = tuple(lines) or tuple(type_line(f"{one.describe()}, {one.invoked_at:.3f} s", "text", one.id) for one in operations)
         events = tuple(one.completed for one in operations if one.completed is not None)
         return Verdict(
             self.name, Status.INVALID, reason, Evidence(kind, told, tuple(one.id for one in operations), events, items=flatten_items(items))
@@ -469,7 +469,7 @@ class _GapsMonitor:
             if first is operation or self._past.unsynced.may_be_undone(first):
                 self._given[number] = operation
             elif not self._past.unsynced.may_be_undone(operation) and not self._past.may_be_missing(number):
-                lines = (first.describe(), operation.describe())
+                lines = tuple(type_line(one.describe(), "text", one.id) for one in (first, operation))
                 evidence = Evidence("number-twice", lines, (first.id, operation.id), (event.index,))
                 return Verdict(self._name, Status.INVALID, f"two transactions were given the number {number}", evidence)
         if isinstance(event, Observe) and "transactions" in event.values:
@@ -479,7 +479,7 @@ class _GapsMonitor:
             if missing:
                 reason = f"{event.host} came back with transaction {last} as the last, and {max(missing)} was acknowledged"
                 write = self._given[max(missing)]
-                evidence = Evidence("gap", (write.describe(),), (write.id,), (event.index,), (event.host,))
+                evidence = Evidence("gap", (type_line(write.describe(), "text", write.id),), (write.id,), (event.index,), (event.host,))
                 return Verdict(self._name, Status.INVALID, reason, evidence)
         return None
 
@@ -529,7 +529,9 @@ class _VerificationMonitor:
             number = cast("int", write.result)
             if write.ok and number > last and past.unsynced.is_durable(write) and not past.may_be_missing(number):
                 reason = f"verifying finds nothing wrong with an index that ends at transaction {last}, and {number} was acknowledged"
-                evidence = Evidence("false-success", (write.describe(),), (write.id,), (event.index,), (event.host,))
+                evidence = Evidence(
+                    "false-success", (type_line(write.describe(), "text", write.id),), (write.id,), (event.index,), (event.host,)
+                )
                 return Verdict(self._name, Status.INVALID, reason, evidence)
         return None
 

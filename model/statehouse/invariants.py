@@ -35,7 +35,7 @@ from ...properties.judged import Judged
 from ...properties.linearizability.checker import Linearizable
 from ...properties.models.revealing import RevealingOperations
 from ...properties.models.versioned_register import VersionedRegister
-from ...properties.verdict import Evidence, Monitor, Status, Verdict, flatten_items
+from ...properties.verdict import Evidence, Monitor, Status, Verdict, flatten_items, type_line
 
 __all__ = [
     "DAMAGING",
@@ -176,7 +176,7 @@ class _OperationMonitor:
     def invalid_verdict(
         self, kind: str, reason: str, *operations: Operation, lines: Sequence[str] = (), items: Sequence[object] = ()
     ) -> Verdict:
-        told = tuple(lines) or tuple(f"{one.describe()}, {one.invoked_at:.3f} s" for one in operations)
+        told = tuple(lines) or tuple(type_line(f"{one.describe()}, {one.invoked_at:.3f} s", "text", one.id) for one in operations)
         events = tuple(one.completed for one in operations if one.completed is not None)
         return Verdict(
             self.name, Status.INVALID, reason, Evidence(kind, told, tuple(one.id for one in operations), events, items=flatten_items(items))

@@ -28,6 +28,7 @@ from .secret_patterns import (
     find_random_words,
     is_collection_name,
     is_distinctive,
+    is_key_ring,
     is_random,
     is_secret_name,
     is_secret_setting,
@@ -197,9 +198,14 @@ def note_stored(names: Sequence[str], value: str | bytes) -> None:
     A weak secret directly under such a name is masked only where it is a whole string, because it is also an ordinary word.
     """
     holder = find_holder(names)
-    if not holder:
+    is_entry = len(names) > 1 and bool(names[-1]) and is_key_ring(names[-2])
+    if not holder and not is_entry:
         return
     text = _decode(value) if isinstance(value, bytes) else value
+    if not holder:
+        if find_random_words(text) == [text]:
+            note_variable("secret", text)
+        return
     note_variable(holder, text)
     is_direct = is_secret_name(names[-1]) or is_collection_name(names[-2] if names[1:] else "")
     is_weak = len(text) >= _SHORTEST and not is_distinctive(text) and text not in _PLACEHOLDERS

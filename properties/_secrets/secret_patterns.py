@@ -16,6 +16,7 @@ __all__ = [
     "find_random_words",
     "is_collection_name",
     "is_distinctive",
+    "is_key_ring",
     "is_random",
     "is_secret_name",
     "is_secret_setting",
@@ -156,6 +157,11 @@ def is_collection_name(name: str) -> bool:
     """Return True for a name such as `api_keys`."""
     singular = _make_singular(name)
     return singular != _normalize(name) and _may_name_secret(singular)
+
+
+def is_key_ring(name: str) -> bool:
+    """Return True for the name `keys`, whose entries are secret only if they look generated."""
+    return name.rpartition(".")[2].strip("_").lower() == "keys"
 
 
 def find_holder(names: Sequence[str]) -> str:

@@ -6,13 +6,18 @@ counters instead of times.  Its operations are then shown with event indices: `#
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Iterable, Sequence
 from typing import TypeAlias
 
 from ..history import Operation
 
-__all__ = ["Places", "format_intervals", "format_time_pairs", "format_timestamp", "has_timestamps", "mentions_time"]
+__all__ = [
+    "Places",
+    "format_intervals",
+    "format_time_pairs",
+    "format_timestamp",
+    "has_timestamps",
+]
 
 Places: TypeAlias = Callable[[Sequence[Operation]], Sequence[str]]
 """A function that returns each operation's location in its file, such as `line 12`."""
@@ -34,11 +39,6 @@ def format_time_pairs(*pairs: tuple[float, float]) -> list[tuple[str, str]]:
     different = {round(time, FINE[-1]) for pair in pairs for time in pair}
     digits = next((digits for digits in FINE if len({f"{time:.{digits}f}" for time in different}) == len(different)), FINE[-1])
     return [(f"{one:.{digits}f} s", f"{other:.{digits}f} s") for one, other in pairs]
-
-
-def mentions_time(text: str, time: float) -> bool:
-    """Return True if `text` contains `time` in any of the allowed precisions."""
-    return any(re.search(rf"(?<!\d){re.escape(f'{time:.{digits}f}')} s", text) for digits in FINE)
 
 
 def format_timestamp(time: float) -> str:

@@ -38,7 +38,7 @@ from ..models.registers import Register
 from ..models.revealing import find_revealing
 from ..models.user_model import guard_specification
 from ..specification import Call, Refusal, Specification, SpecificationError, State, call_of
-from ..verdict import Monitor, Status, Verdict
+from ..verdict import Monitor, Status, Verdict, type_line
 from .accesses import Access, RegisterAccesses, build_evidence, extract_accesses, format_noted_operations
 
 __all__ = ["BoundedStaleness", "KAtomic"]
@@ -330,5 +330,5 @@ def _invalid_verdict(
             evidence = build_evidence(kind, (*explanation.lines, *note), [known[number] for number in explanation.operations])
             return Verdict(name, Status.INVALID, explanation.reason, evidence)
     stuck = [] if analysis.stuck is None else [known[analysis.stuck.id]]
-    lines = (*(one.describe() for one in stuck), *note, "(a limit cut the explanation short)")
+    lines = (*(type_line(one.describe(), "text", one.id) for one in stuck), *note, "(a limit cut the explanation short)")
     return Verdict(name, Status.INVALID, "no order of the operations explains every result", build_evidence(kind, lines, stuck))

@@ -10,7 +10,7 @@ from .._support.differences import describe_difference, list_differing
 from ..history import Event, HistoryError, Incident, Observe, Value, render
 from ..judged import Judged, Need
 from ..values.nan import NAN_ADVICE, contains_nan
-from ..verdict import Evidence, Monitor, Status, Verdict, flatten_items
+from ..verdict import Evidence, Monitor, Status, Verdict, flatten_items, link_events
 
 __all__ = ["Agreement"]
 
@@ -104,9 +104,9 @@ class _AgreementMonitor:
         else:
             subject = f"{first.host} changed its decision"
         lines = tuple(f"{event.time:.3f} s  {event.host} observes {render(seen)} for {render(key)}" for seen, event in (earlier, later))
-        hosts = tuple(dict.fromkeys((first.host, second.host)))
+        hosts, events = tuple(dict.fromkeys((first.host, second.host))), (first.index, second.index)
         evidence = Evidence(
-            "disagreement", lines, events=(first.index, second.index), hosts=hosts, items=flatten_items(list_differing(value, agreed))
+            "disagreement", link_events(lines, events), events=events, hosts=hosts, items=flatten_items(list_differing(value, agreed))
         )
         difference = describe_difference(value, agreed)
         contrast = f"the later value {difference}" if difference else f"{render(agreed)} against {render(value)}"

@@ -13,7 +13,7 @@ from typing import ClassVar
 from ..history import Complete, Event, HistoryError, Incident, Invoke, Operation, Outcome, Value, call_text, is_rejection, operation_of
 from ..judged import Judged, Need
 from ..values.nan import NAN_ADVICE, contains_nan
-from ..verdict import Evidence, Monitor, Status, Verdict, flatten_items
+from ..verdict import Evidence, Monitor, Status, Verdict, flatten_items, type_line
 from .fault_context import FaultContext
 from .selectors import (
     NEVER_CALM,
@@ -119,7 +119,9 @@ class _DurabilityMonitor:
         for item, by in lost.items():
             if contains_nan(item):
                 raise HistoryError(f"{name} cannot look for the item of {by.describe()}: it holds NaN, {NAN_ADVICE}")
-        lines = [f"{by.describe()}, acknowledged at {by.completed_at:.3f} s" for by in [*lost.values()][:SHOWN]]
+        lines: list[str] = [
+            type_line(f"{by.describe()}, acknowledged at {by.completed_at:.3f} s", "text", by.id) for by in [*lost.values()][:SHOWN]
+        ]
         lines.append(f"{audit.process} {audit.function}, invoked at {audit.invoked_at:.3f} s, does not show {format_items(lost)}")
         operations = (*(by.id for by in lost.values()), audit.id)
         reason = f"{len(lost)} of {len(due)} acknowledged items are not in the last {audit.function}, by {audit.who}: {format_items(lost)}"
@@ -293,7 +295,7 @@ class _ProgressMonitor:
         call = call_text(function, operation.argument)
         until = "on" if ended is None else f"to {ended:.3f} s"
         line = f"{operation.process} {call}, from {operation.invoked_at:.3f} s {until}, after faults had ended"
-        lines = (line, *self._fault_context.describe_hosts(operation.invoked))
+        lines = (type_line(line, "text", operation.id), *self._fault_context.describe_hosts(operation.invoked))
         how = "it never ended" if ended is None else "it failed" if operation.outcome is Outcome.FAIL else "its outcome is unknown"
         why = f" ({operation.error})" if operation.error else ""
         article = "an" if function[:1] in "aeiou" else "a"

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from ..history import Event, HistoryError, Incident, Observe, Value, render
 from ..judged import Judged, Need
-from ..verdict import Evidence, Monitor, Status, Verdict
+from ..verdict import Evidence, Monitor, Status, Verdict, link_events
 
 __all__ = ["RevocationEnforced"]
 
@@ -202,7 +202,8 @@ class _RevocationMonitor:
             reason += f", {accepted.time - revocation.time:.3f} s after the revocation (the limit is {prop.within:g} s)"
         elif not prop.per_host and not has_learned and revocation.host in self._verifiers:
             lines.append("If each verifier reports its own revocation, use RevocationEnforced(per_host=True).")
-        evidence = Evidence(kind, tuple(lines), events=tuple(event.index for event, _ in chain), hosts=(accepted.host,))
+        events = tuple(event.index for event, _ in chain)
+        evidence = Evidence(kind, link_events(lines, events), events=events, hosts=(accepted.host,))
         return Verdict(prop.name, Status.INVALID, reason, evidence)
 
     def finish(self) -> Verdict:

@@ -93,7 +93,7 @@ def explain(
 def explain_candidates(specification: Specification, deepest: PartialLinearization) -> list[tuple[Operation, str]]:
     """Return the stuck operation and then each other candidate, each with the reason why it cannot extend the order."""
     others = [operation for operation in deepest.candidates if operation is not deepest.stuck]
-    stuck = (deepest.stuck, f"cannot be placed: {_explain_refusal(specification, deepest)}")
+    stuck = (deepest.stuck, _explain_refusal(specification, deepest))
     return [stuck, *((operation, _explain_candidate(specification, deepest, operation)) for operation in others)]
 
 
@@ -171,7 +171,7 @@ def _explain_refusal(specification: Specification, deepest: PartialLinearization
     if blamed is None:
         # A substitute specification may start from a state in the middle of the history.
         later = type(given) is type(specification) and given.initial != specification.initial
-        return why if later else f"{why}, as at the beginning"
+        return why if later else f"{why}; no call has changed the initial state"
     blamed = _find_insert(specification, deepest, why) or blamed
     if blamed.completed is not None and blamed.completed < stuck.invoked:
         return f"{why}; {_format_call(blamed)} of {blamed.who} {TOO_LATE}"

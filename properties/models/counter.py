@@ -40,7 +40,7 @@ class Counter(Specification):
                 return state
             if not isinstance(call.result, int | float | None):
                 raise SpecificationError(f"{self.name}: read returns a number, not {render(call.result)}")
-            return Refusal("the counter holds {}, not {}", state, call.result)
+            return Refusal("the counter is {}, while the read returned {}", state, call.result)
         assert isinstance(state, int | float)
         return state + self.amount(call.function, call.argument)
 

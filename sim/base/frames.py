@@ -18,7 +18,17 @@ from typing import Any, TypeVar
 
 from .origins import Owner, cache_per_project, find_origin, is_in_site_packages
 
-__all__ = ["ADVICE", "FOREIGN", "await_chain", "awaited_object", "defined_at", "innermost_location", "innermost_user_frame"]
+__all__ = [
+    "ADVICE",
+    "FOREIGN",
+    "CrashFrame",
+    "await_chain",
+    "awaited_object",
+    "defined_at",
+    "innermost_location",
+    "innermost_user_frame",
+    "list_crash_frames",
+]
 __all__ += ["is_checker", "is_installed", "is_program", "is_simulator", "list_frames", "locate_own_code", "locate_own_line"]
 __all__ += [
     "is_module",
@@ -180,6 +190,15 @@ def locate_own_line(stack: Iterable[tuple[FrameType, int]]) -> str:
 def locate_own_code(frame: FrameType) -> str:
     """Return `locate_own_line` for the stack of the running host whose innermost frame is `frame`."""
     return locate_own_line((each, each.f_lineno) for each in walk_host_frames(frame))
+
+
+CrashFrame = tuple[str, int, str, str]
+"""The file, the line, the function and the source of a frame."""
+
+
+def list_crash_frames(frames: Iterable[traceback.FrameSummary]) -> tuple[CrashFrame, ...]:
+    """Return the frames of a traceback as the values of a crash event."""
+    return tuple((frame.filename, frame.lineno or 0, frame.name, frame.line or "") for frame in frames)
 
 
 def innermost_user_frame(error: BaseException) -> traceback.FrameSummary | None:

@@ -28,6 +28,7 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeAlias, TypeVar
 if TYPE_CHECKING:
     from types import TracebackType
 
+    from ..base.frames import CrashFrame
     from ..devices.clock import MachineClock
     from ..noise import NoiseSource
     from ..recording.outcomes import Handling
@@ -266,7 +267,17 @@ class EngineWorld(Protocol):
     def running(self) -> EngineHost | None: ...
     @property
     def drive(self) -> Driver: ...
-    def crash(self, machine: Any, error: str, message: str, where: str, lines: Sequence[str], *, advice: str = "") -> None: ...
+    def crash(
+        self,
+        machine: Any,
+        error: str,
+        message: str,
+        where: str,
+        lines: Sequence[str],
+        frames: Sequence[CrashFrame] = (),
+        *,
+        advice: str = "",
+    ) -> None: ...
     def give_up(self, name: str, reason: str) -> None: ...
 
 

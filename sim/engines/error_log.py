@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection
 from typing import TYPE_CHECKING, NamedTuple
 
 from ...properties.verdict import Status, Verdict
-from ..base.frames import ADVICE, FOREIGN, is_program, is_simulator
+from ..base.frames import ADVICE, FOREIGN, is_program, is_simulator, list_crash_frames
 from ..base.user_errors import SimulatorError
 from ..cpython.opcodes import is_raising
 from ..recording.outcomes import HandledError, Handling
@@ -196,7 +196,7 @@ def describe_crash(error: BaseException, remark: str = "") -> Crash:
     message = _format_message(error)
     if remark:
         message = f"{message} ({remark})".lstrip()
-    return Crash(type(error).__name__, message, where, tuple(line.rstrip() for line in lines))
+    return Crash(type(error).__name__, message, where, tuple(line.rstrip() for line in lines), list_crash_frames(frames))
 
 
 def read_message(error: BaseException) -> str:

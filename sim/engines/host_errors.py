@@ -9,7 +9,7 @@ import traceback
 from collections.abc import Collection
 from typing import NamedTuple
 
-from ..base.frames import locate_own_line
+from ..base.frames import CrashFrame, locate_own_line
 
 __all__ = [
     "NETWORK_ERRORS",
@@ -64,6 +64,7 @@ class Crash(NamedTuple):
     message: str
     where: str
     lines: tuple[str, ...]
+    frames: tuple[CrashFrame, ...] = ()
 
 
 def unwrap_group(error: BaseException) -> BaseException:

@@ -18,6 +18,7 @@ from typing import Any, Protocol
 from weakref import proxy
 
 from ..base.doubts import Doubt, Severity
+from ..base.frames import CrashFrame
 from ..base.restart_policy import NEVER, RestartPolicy
 from ..injecting.membership import REMOVED, SPARE
 from ..recording.event_log import EventLog
@@ -78,7 +79,17 @@ class _World(Protocol):
     def advance(self, seconds: float) -> None: ...
     def restart(self, machine: Any, cause: int | None = None) -> None: ...
     def schedule_timer(self, time: float, machine: Any, call: Callable[[], None]) -> None: ...
-    def crash(self, machine: Any, error: str, message: str, where: str, lines: Sequence[str], *, advice: str = "") -> None: ...
+    def crash(
+        self,
+        machine: Any,
+        error: str,
+        message: str,
+        where: str,
+        lines: Sequence[str],
+        frames: Sequence[CrashFrame] = (),
+        *,
+        advice: str = "",
+    ) -> None: ...
 
 
 @dataclass

@@ -17,7 +17,7 @@ import sys
 import traceback
 from typing import TYPE_CHECKING, Any
 
-from ..base.frames import is_installed, is_program, locate_own_code, locate_program, walk_host_frames
+from ..base.frames import is_installed, is_program, list_crash_frames, locate_own_code, locate_program, walk_host_frames
 from ..base.opened_files import OPENED
 from ..engines import debugging
 from ..recording.outcomes import Handling
@@ -193,10 +193,11 @@ def crash_host(machine: Machine, function: str, argument: str, advice: str, call
         return None
     error = EscapeError(_explain(machine, f"{function}({repr(argument)[:200] if argument else ''})", f"; {advice}"))
     with running.outside():
-        lines = traceback.StackSummary.extract((frame, frame.f_lineno) for frame in reversed(frames)).format()
+        summary = traceback.StackSummary.extract((frame, frame.f_lineno) for frame in reversed(frames))
+        lines = [*map(str.rstrip, summary.format()), f"EscapeError: {error}"]
     if machine.alive:
         machine.world.errors.note_fatal_refusal(machine, str(error), where)
-    machine.world.crash_now(machine, "EscapeError", str(error), where, [*map(str.rstrip, lines), f"EscapeError: {error}"])
+    machine.world.crash_now(machine, "EscapeError", str(error), where, lines, list_crash_frames(summary))
     return error
 
 

@@ -255,4 +255,5 @@ class Failures:
         lines.append(f"{error.name}: {message}")
         if remark:
             message = f"{message} ({remark})".lstrip()
-        return Crash(error.name, message, str(error.frames[-1]) if error.frames else "nowhere", tuple(lines))
+        frames = tuple((file, line, function, source) for file, line, function, source in error.frames)
+        return Crash(error.name, message, str(error.frames[-1]) if error.frames else "nowhere", tuple(lines), frames)

@@ -36,7 +36,7 @@ from .trace import TraceEvent
 __all__ = ["Chronicle", "EventLog"]
 
 
-_NOT_HASHED = ("message", "traceback", "where", "output", "printed_errors", "advice", "loss")
+_NOT_HASHED = ("message", "traceback", "frames", "where", "output", "printed_errors", "advice", "loss")
 """The details of incidents that the digest omits.  Crash texts contain paths and addresses that vary, and `loss` repeats `kept`."""
 
 _BYTES_PER_WORK = 200

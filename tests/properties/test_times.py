@@ -1,6 +1,6 @@
 """Times have one format in all messages, and are replaced by event indices if a history has none."""
 
-from killpoint.properties._support.time_format import format_intervals, format_time_pairs, format_timestamp, mentions_time
+from killpoint.properties._support.time_format import format_intervals, format_time_pairs, format_timestamp
 from killpoint.properties.history import Operation, Outcome
 
 
@@ -25,10 +25,3 @@ def test_counters_and_missing_times_are_shown_as_event_indices() -> None:
     """Some recorders number their events where others have nanoseconds."""
     for unit in (0.0, 1e-9):
         assert format_intervals([called(0, 1, unit), called(7, None, unit)]) == ["#0 .. #1", "#7 .. ?"]
-
-
-def test_a_time_is_recognised_in_a_line_at_any_precision() -> None:
-    assert mentions_time("c read()   0.100 s .. 0.200 s", 0.1)
-    assert mentions_time("c read()   0.100400 s .. 0.100900 s", 0.1004)
-    assert not mentions_time("c read()   0.100400 s .. 0.100900 s", 0.1005)
-    assert not mentions_time("c read()   14.250 s .. 14.252 s", 4.25)

@@ -145,6 +145,8 @@ def test_saved_schedules_that_no_test_replays_are_named_without_failing(project:
     saved(project, ".killpoint/TestRenamed-0123abcd.json", "replicated_register.py:Forgotten")
     saved(project, ".killpoint/TestRenamed-4567cdef.json")
     saved(project, ".killpoint/ReplicatedRegister-0123abcd.json")  # by `killpoint explore`
+    saved(project, ".killpoint/prefs-0123abcd.json", "prefs.py")  # by `killpoint crashes`
+    saved(project, ".killpoint/prefs-4567cdef.json", "prefs.py:save,verify")
     (project.path / ".killpoint" / "notes.json").write_text("[]")
     saved(project, "tests/schedules/kept.json")
     saved(project, "tests/schedules/old.json", "gone.py:Gone")

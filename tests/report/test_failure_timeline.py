@@ -18,6 +18,7 @@ from browser import asked, needs_browser
 
 import killpoint
 from killpoint import Scenario, faults, operation, unique
+from killpoint.explore.crashes.script import load_script
 from killpoint.explore.explain.failure import explain_failure
 from killpoint.explore.explain.story import facts
 from killpoint.properties import Agreement, Available, KeyValue, Linearizable, NoDuplicates
@@ -527,6 +528,66 @@ def test_a_hang_that_only_a_probe_shows_ends_with_that_call_and_its_wait():
     assert re.search(
         r"in the check for hangs has an unknown outcome: .* <- stalls .* c\d > db .* no answer .* waits at `(return )?await ", ending
     )
+
+
+def test_a_host_that_crashes_in_the_check_for_hangs_has_a_row():
+    async def fragile(host):
+        while True:
+            message = await host.receive()
+            if host.incarnation > 1:
+                raise KeyError("no table")
+            message.reply(None)
+
+    text = report(with_host(fragile, properties=(), recovery_time=5), PUT, Inject(1.0, faults.Kill("db", duration=0.1)))
+    assert re.search(r"<- stalls .* db crashes with KeyError in the check for hangs \[\S+ fragile\]", " ".join(text.split()))
+
+
+def test_many_wrapped_calls_give_way_so_that_a_report_fits_40_lines():
+    class Refusing(Table):
+        @operation()
+        async def ask(self, client):
+            raise killpoint.Failed("the pool is empty, and " * 5)
+
+    asks = [Call(0.11 + number / 100, "c3", "ask") for number in range(15)]
+    text = report(Refusing, *sorted([*EVICTION, *asks], key=lambda action: action.at))
+    assert len(text.splitlines()) <= 35  # the commands follow
+    assert text.count("ask() fails") + text.count(" put(") + int(re.search(r"(\d+) more actions", text)[1]) >= 24
+    assert "ask() fails" in text
+    assert "<- wrong" in text
+
+
+def test_the_frames_of_a_crash_do_not_come_from_the_text_of_its_exception():
+    async def quoting(_host):
+        raise ValueError('a child printed:\n  File "other.py", line 3, in elsewhere')
+
+    explained = explain_failure(play(with_host(quoting), PUT).record, with_host(quoting))
+    assert [place.source.function for place in explained.story.places] == ["quoting"]
+    assert not any("called at" in line for line in explained.record.failure.evidence.lines)
+
+
+def test_the_check_of_a_script_has_a_row_in_plain_words(tmp_path):
+    script = tmp_path / "forgetful.py"
+    script.write_text("def main():\n    open('a', 'w').close()\n\n\ndef check():\n    return 'it is gone'\n")
+    text = report(load_script(script), Inject(0.0, faults.Kill("forgetful", duration=0.1), Boundary("forgetful", "disk")))
+    assert text.startswith("check fails: it is gone")
+    assert "check() does not pass  <- fails" in text
+    assert "check=" not in text
+
+
+def test_a_generated_entry_of_a_dict_called_keys_is_masked_and_an_ordinary_one_is_not():
+    async def gate(host):
+        keys = {}
+        while True:
+            message = await host.receive()
+            keys["hook"] = "824b23b5b54564519678f4d861a86e25"
+            keys["k0"] = "plain"
+            message.reply(None)
+
+    played = play(with_host(gate), PUT, GET)
+    text = "\n".join(row.text for row in played.explain(limit=None).story.rows) + str(played.ask("writes", "keys"))
+    assert "keys['hook'] = '***" in text
+    assert "keys['k0'] = 'plain'" in text
+    assert "824b23b5" not in text
 
 
 def test_a_stall_under_a_lasting_fault_shows_the_send_that_blocks():

@@ -17,7 +17,7 @@ from schedule_texts import schedule_lines
 
 from killpoint import report
 from killpoint.properties.history import Complete, History, Invoke, Outcome, Value
-from killpoint.properties.verdict import Evidence, Status, Verdict
+from killpoint.properties.verdict import Evidence, Status, Verdict, link_events
 from killpoint.report.diagrams import spacetime
 from killpoint.report.diagrams.spacetime import MissingTraceError, spacetime_fragment, spacetime_html
 from killpoint.report.diagrams.spacetime_data import SpacetimeTable
@@ -313,13 +313,12 @@ def test_evidence_is_numbered_in_the_diagram_and_the_text() -> None:
 @pytest.mark.parametrize(
     ("lines", "numbered"),
     [
-        (("n1 said so at 0.200 s", "n2 said otherwise (event 1)"), ["1 n1 said", "2 n2 said"]),
-        (("index 3: n2 accepts", "n1: no"), ["2 index 3: n2", "1 n1: no"]),
-        (("nothing to find here",), ["1 0.200 s  n1 observe", "2 0.300 s  n2 observe"]),
-        (("(event 1) n1 and (event 2) n2",), ["2 (event 1) n1 and", "1 0.200 s  n1 observe"]),
+        (link_events(("first", "second"), (0, 1)), ["1 first", "2 second"]),
+        (link_events(("n1 at 0.200 s", "a remark"), (1,)), ["2 n1 at 0.200 s", "1 0.200 s  n1 observe"]),
+        (("n2 at 0.300 s (event 1)",), ["1 0.200 s  n1 observe", "2 0.300 s  n2 observe"]),
     ],
 )
-def test_a_line_of_evidence_is_about_the_event_that_it_names(lines: tuple[str, ...], numbered: list[str]) -> None:
+def test_a_line_of_evidence_is_about_the_event_of_its_type_whatever_its_text(lines: tuple[str, ...], numbered: list[str]) -> None:
     trace = (
         TraceEvent(0, 0.2, "observe", "n1", None, {"value": 1}),
         TraceEvent(1, 0.3, "observe", "n2", None, {"value": 2}),

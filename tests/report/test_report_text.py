@@ -6,11 +6,11 @@ from report_records import raft_record
 from schedule_texts import schedule_lines
 
 from killpoint.properties.history import Complete, History, Invoke, Outcome
-from killpoint.properties.verdict import Evidence, Status, Verdict
+from killpoint.properties.verdict import Evidence, Status, Verdict, type_line
 from killpoint.report import text
 from killpoint.report.formatting import call_text, clean, duration, event_text, format_count, short, value_text
 from killpoint.sim.fault import Fault
-from killpoint.sim.faults import ClockJump, Kill, Partition, PowerLoss
+from killpoint.sim.faults import ClockJump, Delay, Hold, Kill, Partition, PowerLoss
 from killpoint.sim.faults.partition import SHAPES
 from killpoint.sim.host import Host
 from killpoint.sim.record import Record, Statistics, Strike
@@ -72,7 +72,9 @@ def test_a_failing_verdict_shows_its_operations_in_columns() -> None:
 
 def test_operations_that_the_evidence_shows_itself_are_not_shown_twice() -> None:
     lines = ("c1 write(5)   0.200 s .. 0.312 s   ok", "c2 read()     0.400 s .. 0.441 s   -> 3   cannot be placed")
-    verdict = Verdict("V", Status.INVALID, REASON, Evidence("stale-read", lines, (2, 3)))
+    verdict = Verdict(
+        "V", Status.INVALID, REASON, Evidence("stale-read", (type_line(lines[0], operation=2), type_line(lines[1], operation=3)), (2, 3))
+    )
     assert text.verdict_lines(verdict, HISTORY)[1:] == [f"    {line}" for line in lines]
 
 
@@ -94,14 +96,17 @@ def test_a_schedule_shows_the_effect_of_every_fault_and_override() -> None:
     assert schedule_lines(SCHEDULE, STRIKES) == [
         "    0.100 s  c1 write 3",
         "    0.204 s  drop n1 -> n2",
-        ("    0.250 s  partition leader from all other hosts of the system  for 1.0 s                   injected on n1, phase idle"),
         (
-            "    0.300 s  power-loss n2, keeps the first 3 unsynced changes    just before n2's 3rd fsync  "
+            "    0.250 s  partition leader from all other hosts of the system  for 1.0 s                                 "
+            "injected on n1, phase idle"
+        ),
+        (
+            "    0.300 s  power-loss n2, keeps the first 3 unsynced changes    just before n2's 3rd fsync since 0.300 s  "
             "never injected: its injection point was not reached before the faults ended"
         ),
         "    0.350 s  delay by 0.02 s and duplicate after 0.5 s n1 -> n3 (2nd sent at that time)",
         (
-            "    0.400 s  kill n3                                              for 0.25 s                  "
+            "    0.400 s  kill n3                                              for 0.25 s                                "
             "did nothing: over budget, a quorum-safe run may not impair this many hosts"
         ),
         "    0.450 s  c2 read",
@@ -124,7 +129,11 @@ def test_a_schedule_shows_the_effect_of_every_fault_and_override() -> None:
             "power-loss n, keeps a random half of the unsynced changes (subset:77)",
         ),
         (PowerLoss(target="any"), "power-loss any none", "power-loss on any host, loses all unsynced changes"),
-        (PowerLoss(target="n", keep="units:0,2"), "power-loss n units:0,2", "power-loss n, keeps only the unsynced changes numbered 0,2"),
+        (
+            PowerLoss(target="n", keep="units:0,2"),
+            "power-loss n units:0,2",
+            "power-loss n, keeps only the 1st and 3rd of its unsynced changes",
+        ),
         (Partition(target="n1"), "partition n1 isolate", "partition n1 from all other hosts of the system"),
         (Partition(target="n1", shape="inbound"), "partition n1 inbound", "partition n1, dropping messages to it"),
         (Partition(target="n1", shape="outbound"), "partition n1 outbound", "partition n1, dropping messages from it"),
@@ -312,3 +321,17 @@ def test_a_schedule_shows_the_longest_transaction_whole():
 def test_a_fault_that_never_ends_is_shown_without_its_duration():
     jump = Inject(0.0, ClockJump(target="n1", seconds=0.4, duration=0.5))
     assert text.action_text(jump, cut_short=True) == text.action_text(jump) == ("clock-jump n1, 0.4 s ahead", "")
+
+
+@pytest.mark.parametrize(
+    ("fault", "boundary", "words"),
+    [
+        (Hold("n1", duration=1.0), None, "hold back all messages to and from n1 for 1.0 s"),
+        (Delay("n1", seconds=0.3, duration=1.0), None, "delay n1's traffic by 0.3 s during 1.0 s"),
+        (Kill("n1"), Boundary("n1", "send"), "kill n1 just before it sends"),
+        (Kill("n1"), Boundary("n2", "deliver", 2), "kill n1 just before n2 receives its 2nd message since 0.500 s"),
+        (Kill("n1"), Boundary("n1", "disk:fsync", 3), "kill n1 just before n1's 3rd fsync since 0.500 s"),
+    ],
+)
+def test_a_fault_says_what_it_affects_and_from_when_it_counts(fault, boundary, words):
+    assert " ".join(text.action_text(Inject(0.5, fault, boundary), at_length=True)).strip() == words

@@ -7,6 +7,7 @@ from killpoint.explore.explain.items import Items
 from killpoint.explore.explain.story.context import Context
 from killpoint.explore.explain.story.statements import list_shown_values
 from killpoint.explore.explain.story.timeline import choose_steps
+from killpoint.explore.explain.table.events import Table
 from killpoint.properties.verdict import Evidence, FailedVerdict, Status
 from killpoint.report.failures.story import Story
 from killpoint.report.wire import build_statement_report, label_server_traffic
@@ -96,7 +97,7 @@ class Wire:
         if self.failure is None:
             return build_statement_report(record, limit)
         named = frozenset(call.completed for call in self.history.operations)
-        context = Context(record, self.events, named, Items(self.values), None)
+        context = Context(record, self.events, named, Items(self.values), Table())
         rows = sorted(choose_steps(context, None, is_complete=False), key=lambda row: row.rank)[:limit]
         return build_statement_report(record, limit, Story(tuple(rows), values=list_shown_values(context)))
 

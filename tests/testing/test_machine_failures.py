@@ -108,7 +108,9 @@ def test_a_failed_check_is_shrunk_and_survives_a_new_rule_but_is_unknown_without
     run = killpoint.load(path)
     assert (run.comparison, run.identical) == ("same failure", True)
     assert len(run.schedule.actions) <= 3
-    assert run.explain().story.rows
+    marked = [(row.text, row.mark) for row in run.explain().story.rows if row.mark]
+    assert marked == [("never_shrinks does not hold", "fails")]
+    assert "reports size=" in run.explain().story.rows[-2].text
     assert run.what_if(without="kill").failure is None
 
     class Extended(Growing):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
@@ -13,6 +14,8 @@ __all__ = ["PathSnapshot", "compare", "snapshot"]
 
 PREVIEW = 32
 """The most bytes in a preview."""
+
+_TEXT = re.compile(rb"[ -~\t\n\r]*")
 
 
 class PathSnapshot(NamedTuple):
@@ -63,20 +66,23 @@ def _describe(path: str, old: PathSnapshot | None, new: PathSnapshot | None) -> 
     written = len(old.content) if old is not None and old.kind == "file" else None
     if new is None:
         assert old is not None
-        return CrashedFile(path, "missing", None, "", written, f"the program had {_summarize(old)}")
+        difference = f"the program had {_summarize(old)}"
+        return CrashedFile(path, "missing", None, "", written, difference, difference)
     start, differences = 0, []
     if old is None:
         differences.append("the program had removed or renamed it")
     elif old.node is not new.node:
-        differences.append(f"an earlier {new.kind} of this name; the program had {_summarize(old)}")
+        differences += [f"an earlier {new.kind} of this name", f"the program had {_summarize(old)}"]
     else:
         if old.content != new.content:
             start = _common_length(old.content, new.content)
-            differences.append(f"{_describe_damage(old.content, new.content, start)}; the program had {_summarize(old, start)}")
+            differences += [_describe_damage(old.content, new.content, start), f"the program had {_summarize(old, start)}"]
         if old.mode != new.mode:
             differences.append(f"mode {new.mode:o} instead of {old.mode:o}")
     size = len(new.content) if new.kind == "file" else None
-    return CrashedFile(path, new.kind, size, _preview(new.content, start), written, "; ".join(differences))
+    is_short_text = len(new.content) <= PREVIEW and _TEXT.fullmatch(bytes(new.content[:PREVIEW])) is not None
+    damage = differences[0] if differences else ""
+    return CrashedFile(path, new.kind, size, _preview(new.content, start), written, "; ".join(differences), damage, is_short_text)
 
 
 def _describe_damage(written: Content, left: Content, start: int) -> str:

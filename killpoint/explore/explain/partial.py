@@ -105,7 +105,7 @@ def _make_suggestion(crash: ObservedCrash, path: str, update: Sequence[ObservedD
         return Suggestion("torn-append", crash.host, path, source, problem, "", f"The run passes if {path} does not have that record")
     how = "created under its final name" if first.creates else "truncated in place" if first.name == "truncate" else "overwritten in place"
     problem = f"{path} is {how}{place_text(first.call.source)}, and the crash left it {'half-written' if left else 'empty'}"
-    renamed = [each.call.path.partition(" -> ")[0] for each in crash.operations if each.name == "rename"]
+    renamed = [each.call.paths[0] for each in crash.operations if each.name == "rename"]
     if path in renamed:  # it already is such a temporary file
         return Suggestion("in-place", crash.host, path, first.call.source, problem, "", f"The run passes if {path} is as it was before")
     fix = f"write a temporary file, fsync it, rename it to {path}, and fsync the directory"

@@ -156,7 +156,7 @@ def _confirm_in_recovery(sync: _Sync, kill: ObservedCrash, edits: dict[int, Edit
     keep = edits[crash.number].keep | _with_needs(crash.pending, saved)
     if keep != edits[crash.number].keep and not trials.passes({**edits, crash.number: Edit(keep)}):
         return None
-    path, source = operation.call.path.rpartition(" -> ")[2], operation.call.source
+    path, source = operation.call.paths[-1], operation.call.source
     name = "creation" if operation.creates and isinstance(sync.node, Directory) else _name_operation(operation)
     problem = (
         f"the kill at {seconds(kill.time)} came after the {name} of {path}{place_text(source)}, before any fsync.  "
@@ -170,7 +170,7 @@ def _confirm(sync: _Sync, edits: dict[int, Edit], trials: CrashTrials) -> Sugges
     crash, operation = sync.crash, sync.operation
     assert crash.pending is not None
     if sync.rename is not None and not isinstance(sync.node, Directory):
-        path, call = sync.rename.call.path.partition(" -> ")[0], sync.rename.call
+        path, call = sync.rename.call.paths[0], sync.rename.call
         problem = f"no fsync of {path} before the {call.call}{place_text(call.source)}"
         early = [each for each in crash.operations if each.name == "fsync" and each.node is sync.node and each.index < operation.index]
         write = f"the {_name_operation(operation)}{place_text(operation.call.source)}"
@@ -215,7 +215,7 @@ def _make_suggestion(sync: _Sync, before: str) -> Suggestion:
         folder = sync.node.path() or "."
         name = "creation" if operation.creates else _name_operation(operation)
         problem = f"no fsync of the directory after the {name} of {path}{place_text(source)}, {before}"
-        fix = f"right after the {name}, fsync the directory that holds {path.rpartition(' -> ')[2] if name != 'symlink' else 'the link'}"
+        fix = f"right after the {name}, fsync the directory that holds {operation.call.paths[-1] if name != 'symlink' else 'the link'}"
         return Suggestion("fsync-directory", host, folder, source, problem, fix)
     problem = f"no fsync of {path} after the {_name_operation(operation)}{place_text(source)}, {before}"
     return Suggestion("fsync-file", host, path, source, problem, f"right after the {_name_operation(operation)}, flush and fsync {path}")

@@ -6,7 +6,7 @@ import linecache
 from collections.abc import Sequence
 
 from ...properties._support.phrases import escape_unprintable
-from ..failures.story import SourceLine
+from ..failures.story import SourceLine, name_line
 from ..formatting import format_count, short
 from .rows import AnswerRow, CallRow, ErrorRow, LineRow, TraceRow, TrafficRow, WriteRow
 
@@ -115,7 +115,7 @@ def _format_call(row: CallRow, room: int | None) -> str:
     if row.hidden:
         end += f"  (+{row.hidden:,} inside)"
     if row.source is not None and not row.depth:
-        end += f"  [{str(row.source).removesuffix(row.source.function).rstrip()}]"
+        end += f"  [{name_line(row.source)}]"
     outcome = describe_outcome(row)
     call = describe_call(row, None if room is None else room - len(end) - min(len(outcome) + 1, room // 3))
     return f"{call} {_cut(outcome, room, min(len(call + end) + 1, 2 * (room or 0) // 3))}{end}"
@@ -131,7 +131,7 @@ def _format_step(row: TraceRow, room: int | None) -> str:
     if row.operation is not None:
         end += f"  (call {row.operation})"
     if row.source is not None:
-        end += f"  [{_locate(row.source, row.call).replace(f' {row.source.function}', '')}]"
+        end += f"  [{name_line(row.source)}{'' if row.call is None else f' #{row.call}'}]"
     text = _cut(describe_step(row), room, len(end) + min(len(row.outcome) + 1, (room or 0) // 3))
     return f"{text} {_cut(row.outcome, room, len(text + end) + 1)}".rstrip() + end
 

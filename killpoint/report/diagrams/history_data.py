@@ -229,8 +229,8 @@ def _encode_order(order: Order, number: dict[int, int], texts: _Texts, expired: 
     places = [number[operation.id] for operation in order.operations]
     # Completed operations matter more than pending ones.
     reasons = [*order.reasons[:1], *sorted(order.reasons[1:], key=lambda reason: reason[0].pending)]
-    if status is Status.UNKNOWN:  # another order may place it
-        reasons = [(operation, why.replace("cannot be placed", "does not fit here", 1)) for operation, why in reasons]
+    verdict = "does not fit here" if status is Status.UNKNOWN else "cannot be placed"  # another order may place it
+    reasons = [(operation, f"{verdict}: {why}" if operation is order.stuck else why) for operation, why in reasons]
     states: list[int] = []
     known: State = None
     shown = -1

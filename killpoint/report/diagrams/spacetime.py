@@ -20,8 +20,7 @@ from typing import Any
 
 import msgspec
 
-from ...properties._support.time_format import mentions_time
-from ...properties.verdict import Status, Verdict
+from ...properties.verdict import EvidenceRow, Status, Verdict
 from ...sim.record import Record, Strike
 from ...sim.recording.trace import TraceEvent
 from ...sim.schedule import Call
@@ -162,7 +161,7 @@ def _verdict(verdict: Verdict, record: Record, items: Sequence[Item], decisive: 
     first, typed = verdict_lines(verdict)[0], list_evidence_rows(verdict, record.history)
     lines = [sub(" {2,}", "  ", row.text.strip()) for row in typed]
     numbers = {id(item): number for number, item in enumerate(items, 1)}
-    matched = _match(lines, items, [row.operation for row in typed])
+    matched = _match(typed, items)
     rows = [_evidence_row(line, matched.get(place), numbers, decisive) for place, line in enumerate(lines)]
     left = [item for item in items if item not in matched.values()]
     further = [_evidence_row(_item_line(item), item, numbers, decisive) for item in left]
@@ -184,31 +183,12 @@ def _evidence_row(line: str, item: Item | None, numbers: dict[int, int], decisiv
     return f'<li data-event="{item.event.index}"><i class="number{last}">{numbers[id(item)]}</i>{escape_html(line)}</li>'
 
 
-def _match(lines: Sequence[str], items: Sequence[Item], operations: Sequence[int | None]) -> dict[int, Item]:
-    """Map the positions of evidence lines to the items that they describe.
-
-    `operations` has the operation of each typed line.  A plain line matches if it starts with the operation, or names the event's host
-    with its index or time.  An unmatched event falls back to the last free line that names its host.
-    """
+def _match(rows: Sequence[EvidenceRow], items: Sequence[Item]) -> dict[int, Item]:
+    """Map the positions of evidence rows to the items that they are about.  Each item has at most one."""
     calls = {item.operation.id: item for item in items if item.operation is not None}
-    found = {place: calls.pop(number) for place, number in enumerate(operations) if number in calls}
-    for exactly in (True, False):
-        # Of two events at the same time on one host, the later one takes the later line.
-        for item in (item for item in (reversed(items) if exactly else items) if item not in found.values()):
-            free = (place for place in reversed(range(len(lines))) if place not in found)
-            place = next((place for place in free if _describes(lines[place], item, exactly)), None)
-            if place is not None:
-                found[place] = item
-    return found
-
-
-def _describes(line: str, item: Item, exactly: bool) -> bool:
-    if item.operation is not None:
-        called = f"{item.operation.process} {item.operation.function}("
-        return line.startswith(called) and mentions_time(line, item.operation.invoked_at)
-    event = item.event
-    moment = f"event {event.index})" in line or seconds(event.time) in line
-    return (moment or not exactly) and (event.host or "") in sub("[:,]", " ", line).split()
+    events = {item.event.index: item for item in items if item.operation is None}
+    found = {place: calls.pop(row.operation) for place, row in enumerate(rows) if row.operation in calls}
+    return found | {place: events.pop(row.event) for place, row in enumerate(rows) if row.event in events}
 
 
 def _item_line(item: Item) -> str:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from math import isclose
 from typing import Literal
 
@@ -11,13 +11,12 @@ from msgspec.structs import replace
 from ...properties.history import Operation, Outcome, is_rejection, render
 from ...sim.record import Record, Strike, is_stall
 from ...sim.schedule import Call, Inject
-from ..formatting import call_text, clean
-from ..text import ScheduleRow, list_run_rows, strike_text
+from ..formatting import call_text, clean, short
+from ..text import ScheduleRow, describe_strike, list_run_rows
 from .crash_report import CrashReport, describe_damage
-from .fitting import note_omission
 from .story import ACTIONS, Story, StoryRow
 
-__all__ = ["RowLimit", "add_actions", "add_damage", "describe_call"]
+__all__ = ["RowLimit", "add_actions", "add_damage", "blames_event", "describe_call", "drop_action"]
 
 RowLimit = int | Literal["auto"] | None
 """The most rows of a story, `auto` for those of the long form, or None for all."""
@@ -47,13 +46,43 @@ def add_actions(record: Record, story: Story, limit: RowLimit = "auto") -> Story
             mark = "" if decisive.ok else "stalls"
         rows = [replace(row, mark=mark) if row.kind == "call" and row.operation == decisive.id else row for row in rows]
     rows = _sort([*rows, *story.rows])
+    if record.failure is not None and not blames_event(record):
+        last = max((row.index for row in rows), default=0)
+        rows.append(StoryRow(record.ended, last, "", "action", f"{clean(record.failure.name)} does not hold", mark="fails"))
     if limit == "auto":
-        rows, note = _drop_actions(rows, named)
-        ending = note + ending
+        kept = _drop_actions(rows, named)
+        story, rows = replace(story, other_actions=len(rows) - len(kept)), kept
     elif limit is not None:
         ranked = sorted(range(len(rows)), key=lambda place: (not rows[place].mark, rows[place].rank, -place))
         rows = [rows[place] for place in sorted(ranked[:limit])]
     return replace(story, rows=tuple(replace(row, number=number) for number, row in enumerate(rows, 1)), ending=tuple(ending))
+
+
+def blames_event(record: Record) -> bool:
+    """Return True if the evidence ends with a call or an event that is wrong.  An invariant may not even have read the last observation."""
+    evidence = record.failure.evidence if record.failure else None
+    if evidence is None or evidence.operations:
+        return evidence is not None
+    return bool(evidence.events) and not any(row.kind == "check" for row in evidence.rows)
+
+
+def drop_action(story: Story, named: Collection[int]) -> Story | None:
+    """Return a story without its least telling call, or None if only the `named` calls are left.
+
+    The last call that only repeats an earlier row goes first, and else the oldest.  The calls that a step refers to go last.
+    """
+    calls = [row for row in story.rows if row.kind == "call" and not row.mark and row.operation not in named]
+    firsts = {(row.text, row.outcome): row for row in reversed(calls)}
+    referred = {row.operation for row in story.rows if row.kind not in ACTIONS and not row.is_context}
+
+    def rank(row: StoryRow) -> tuple[bool, int]:
+        is_repeat = firsts[row.text, row.outcome] is not row
+        return row.operation in referred, -row.number if is_repeat else row.number
+
+    if not calls:
+        return None
+    dropped = min(calls, key=rank)
+    return replace(story, rows=tuple(row for row in story.rows if row is not dropped), other_actions=story.other_actions + 1)
 
 
 def add_damage(story: Story, report: CrashReport | None) -> Story:
@@ -115,7 +144,8 @@ def describe_call(call: Operation) -> StoryRow:
         outcome += f": {call.error}" if call.error else ""
     client, text = call.process.partition(".")[0], clean(call_text(call.function, call.argument))
     events = (call.invoked,) if call.completed is None else (call.invoked, call.completed)
-    return StoryRow(call.invoked_at, call.invoked, client, "call", text, (), clean(outcome), call.completed_at, call.id, events=events)
+    row = StoryRow(call.invoked_at, call.invoked, client, "call", text, (), clean(outcome), call.completed_at, call.id, events=events)
+    return replace(row, function=clean(call.function), result=row.outcome if call.ok else "")
 
 
 def _describe_fault(strike: Strike, what: str, when: str) -> StoryRow:
@@ -124,20 +154,19 @@ def _describe_fault(strike: Strike, what: str, when: str) -> StoryRow:
     shown = replace(strike, hosts=()) if host else strike
     if strike.losses:  # what the disk kept says more than where the program was
         shown = replace(shown, sites={})
-    whole = strike_text(shown, at_length=True)
-    target = strike_text(replace(shown, sites={}, losses=(), detail="", cancelled=None), at_length=True)
-    text = "; ".join(filter(None, (f"{what} {when}".rstrip(), target.removeprefix("injected").lstrip(", "))))
-    return StoryRow(strike.time, strike.index, host, "fault", text, outcome=whole.removeprefix(target).lstrip(", "))
+    place, effects = describe_strike(shown, at_length=True)
+    text = "; ".join(filter(None, (f"{what} {when}".rstrip(), short(place, 400))))
+    return StoryRow(strike.time, strike.index, host, "fault", text, outcome=short(effects, 400))
 
 
-def _drop_actions(rows: Sequence[StoryRow], named: Sequence[int]) -> tuple[list[StoryRow], list[str]]:
-    """Return the rows without most actions of a long schedule, and a line that counts those actions.
+def _drop_actions(rows: Sequence[StoryRow], named: Sequence[int]) -> list[StoryRow]:
+    """Return the rows without most actions of a long schedule.
 
     The `named` calls stay.  The faults come next, because they explain the restarts and the losses.  The latest come first.
     """
     actions = [place for place, row in enumerate(rows) if row.kind in ACTIONS and row.operation not in named]
     if len(actions) <= _MOST_ACTIONS:
-        return list(rows), []
+        return list(rows)
     actions.sort(key=lambda place: rows[place].kind == "fault")
     dropped = set(actions[:-_KEPT_ACTIONS])
-    return [row for place, row in enumerate(rows) if place not in dropped], [note_omission(len(dropped), "more action")]
+    return [row for place, row in enumerate(rows) if place not in dropped]

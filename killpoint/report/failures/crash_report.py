@@ -6,7 +6,7 @@ from typing import Literal
 
 import msgspec
 
-from ..formatting import clean, format_count
+from ..formatting import clean, format_count, split_paths
 
 __all__ = [
     "CrashReport",
@@ -38,6 +38,11 @@ class DiskCall(msgspec.Struct, frozen=True):
     path: str
     source: SourceLine | None
 
+    @property
+    def paths(self) -> list[str]:
+        """The path, or the old and the new one."""
+        return split_paths(self.path)
+
 
 class CrashedFile(msgspec.Struct, frozen=True):
     """A path after a crash.  Sizes are in bytes, and None for anything but an existing regular file.
@@ -46,6 +51,8 @@ class CrashedFile(msgspec.Struct, frozen=True):
         kind: `file`, `directory`, `symlink` or `missing`.
         preview: A short part of the content, escaped, or the target of a link.
         difference: How it differs from the state that the program saw before the crash.  Empty if it does not.
+        damage: The first part of that difference, such as `cut short`.
+        is_short_text: Whether `preview` is all of the content, and that is text.
     """
 
     path: str
@@ -54,6 +61,8 @@ class CrashedFile(msgspec.Struct, frozen=True):
     preview: str
     written_size: int | None
     difference: str
+    damage: str = ""
+    is_short_text: bool = False
 
 
 class CrashSite(msgspec.Struct, frozen=True):
@@ -146,8 +155,8 @@ def describe_damage(crash: CrashSite) -> list[str]:
         if any(call.path == file.path for call in crash.lost):
             continue
         if file.difference:
-            phrases.append(f"is left with {file.path}, {_size_text(file)} ({file.difference.partition(';')[0]})")
-        elif not crash.lost and not file.preview.endswith("...") and "\\x" not in file.preview:  # a short text, such as a lock
+            phrases.append(f"is left with {file.path}, {_size_text(file)} ({file.damage})")
+        elif not crash.lost and file.is_short_text:  # such as a lock
             phrases.append(f"is left with {file.path}, {_size_text(file)} {file.preview}".rstrip())
     return [clean(phrase, 600) for phrase in phrases]
 

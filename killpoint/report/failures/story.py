@@ -22,6 +22,7 @@ __all__ = [
     "TraceRow",
     "fact_lines",
     "locate_lines",
+    "name_line",
 ]
 
 ACTIONS = ("call", "fault", "action")
@@ -39,7 +40,12 @@ class SourceLine(Struct, frozen=True):
     function: str
 
     def __str__(self) -> str:
-        return f"{name_cells(name_source(self.file))}:{self.line} {self.function}"
+        return f"{name_line(self)} {self.function}"
+
+
+def name_line(source: SourceLine) -> str:
+    """Return a line without its function, as in `log.py:74`."""
+    return f"{name_cells(name_source(source.file))}:{source.line}"
 
 
 def locate_lines(lines: Iterable[SourceLine]) -> str:
@@ -145,6 +151,8 @@ class StoryRow(Struct, frozen=True):
         is_statement: Whether the row is also in the table of statements.
         number: The number that `--row` takes.  It is 0 for the damage of a crash, which only a view adds.
         is_probe: Whether the row is in the check for hangs, which follows the run.
+        function: The operation of a call.
+        result: The start of `outcome` if that is a result or an answer, which a view may shorten.  `remark` is the rest.
     """
 
     time: float
@@ -170,6 +178,9 @@ class StoryRow(Struct, frozen=True):
     is_statement: bool = False
     number: int = 0
     is_probe: bool = False
+    function: str = ""
+    result: str = ""
+    remark: str = ""
 
     def join_outcome(self) -> str:
         """Return the text and the outcome as one phrase."""
@@ -212,7 +223,9 @@ class Story(Struct, frozen=True):
     """The number of calls and requests that have no row."""
     request_notes: tuple[str, ...] = ()
     ending: tuple[str, ...] = ()
-    """The lines that count the actions without a row."""
+    """The line that counts the actions after the end of the run."""
+    other_actions: int = 0
+    """The number of earlier actions that have no row."""
     differs: bool = False
     """Whether the steps are from another run, because a rerun of the schedule differed."""
 

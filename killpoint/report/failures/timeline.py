@@ -13,7 +13,7 @@ from ...properties._support.phrases import escape_unprintable
 from ...sim.base.frames import name_package
 from ..formatting import clean, format_count, seconds, short
 from .eliding import elide
-from .fitting import WIDTH, abridge_line, wrap_line
+from .fitting import WIDTH, abridge_line, note_omission, wrap_line
 from .statements import StatementReport, statement_report_lines
 from .story import ACTIONS, SourceLine, Story, StoryRow, locate_lines
 
@@ -53,7 +53,7 @@ def describe_row(rows: Sequence[StoryRow], place: int) -> str:
         return words
     others = [other for other in calls if other is not call and (other.ended is None or other.ended > row.time)]
     if call is not calls[-1] or others:
-        words += f", for {call.host}'s {call.text.partition('(')[0]}"
+        words += f", for {call.host}'s {call.function}"
     return words
 
 
@@ -61,11 +61,13 @@ def fit_timeline(story: Story, room: int, context_room: int | None = None) -> li
     """Return the actions, and the steps of the lowest ranks that fit `room` lines.  Steps that are context must fit `context_room` too."""
     rows = tuple(row for row in story.rows if not row.is_detail)
     shorten = cache(partial(_shorten, replace(story, rows=rows)))
+    ending = [note_omission(story.other_actions, "more action")] if story.other_actions else []
+    ending += story.ending
     chosen = {place for place, row in enumerate(rows) if not row.rank}
     lines = _format_rows([rows[place] for place in sorted(chosen)], shorten)
     for place in sorted(set(range(len(rows))) - chosen, key=lambda place: rows[place].rank):
         longer = _format_rows([rows[each] for each in sorted({*chosen, place})], shorten)
-        if len(longer) + len(story.ending) >= room:  # the last line may have to count the other steps
+        if len(longer) + len(ending) >= room:  # the last line may have to count the other steps
             break
         if rows[place].is_context and context_room is not None and len(longer) > context_room:
             break
@@ -73,7 +75,7 @@ def fit_timeline(story: Story, room: int, context_room: int | None = None) -> li
         chosen.add(place)
     missing = sum(not row.is_context for place, row in enumerate(rows) if place not in chosen)
     note = [f"    ... {format_count(missing, 'more step')} (-v shows more)"] if missing else []
-    return [*lines, *story.ending, *note]
+    return [*lines, *ending, *note]
 
 
 def story_lines(story: Story | None, table: StatementReport | None = None) -> list[str]:
@@ -107,10 +109,10 @@ def _shorten(story: Story, row: StoryRow, limit: int) -> str:
 def _elide_row(story: Story, row: StoryRow, limit: int) -> str:
     alike = [other for other in story.rows if other.kind == row.kind]
     outcome = row.outcome
-    if outcome.startswith("->"):
-        answer, bracket, fate = outcome.rpartition("  (") if "  (" in outcome else (outcome, "", "")
-        room = max(limit - len(row.text) - len(fate) - 3, _SHORTEST)
-        outcome = elide(answer, sorted({other.outcome for other in alike} - {outcome}), story.values, room) + bracket[1:] + fate
+    if row.result:
+        room = max(limit - len(row.text) - len(row.remark) - 2, _SHORTEST)
+        result = elide(row.result, sorted({other.outcome for other in alike} - {outcome}), story.values, room)
+        outcome = f"{result} {row.remark}".rstrip()
     text = elide(row.text, sorted({other.text for other in alike}), story.values, max(limit - len(outcome) - 1, 2 * _SHORTEST))
     return f"{text} {outcome}".rstrip()
 

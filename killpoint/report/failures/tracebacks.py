@@ -8,6 +8,8 @@ from typing import NamedTuple
 
 import msgspec
 
+from ...properties.history import Value
+from ...properties.invariants.safety import list_frames
 from ...sim.base.frames import is_installed, is_program
 from ...sim.record import LogLine
 from .story import SourceLine
@@ -28,15 +30,15 @@ class Frame(NamedTuple):
         return f"{self.source}: {self.code}" if self.code else str(self.source)
 
 
-def _read_frames(rows: Iterable[object]) -> list[Frame]:
-    found = _FRAME.findall("\n".join(map(str, rows)))
+def _read_frames(rows: Iterable[str]) -> list[Frame]:
+    """Return the frames of a traceback that a program has printed."""
+    found = _FRAME.findall("\n".join(rows))
     return [Frame(SourceLine(file, int(line), function), code) for file, line, function, code in reversed(found)]
 
 
-def read_crash_frames(detail: Mapping[str, object]) -> list[Frame]:
+def read_crash_frames(detail: Mapping[str, Value]) -> list[Frame]:
     """Return the frames of a crash event, innermost first."""
-    rows = detail.get("traceback")
-    return _read_frames(rows) if isinstance(rows, tuple | list) else []
+    return [Frame(SourceLine(file, line, function), code) for file, line, function, code in list_frames(detail)]
 
 
 def find_own_frame(frames: Sequence[Frame]) -> Frame:

@@ -20,7 +20,7 @@ from typing import NamedTuple
 from ...history import Operation, Value, render
 from ...models.kv import KeyValue
 from ...specification import Call, Impossible, Refusal, Specification, State
-from .register import INVOKED_LATER, NEVER_WRITTEN, Zone
+from .register import INVOKED_LATER, NEVER_WRITTEN_TO_KEY, Zone
 from .result import Conflict, returned
 
 __all__ = ["KeyConflictBuilder", "ProjectedKey", "split_into_writes"]
@@ -193,7 +193,7 @@ class KeyConflictBuilder:
         if rest == "" and (texts or missing == ""):
             return None
         good = self._find_writers(*(texts or self._last_put_before(get)))
-        return self._impossible_value_conflict((*(good if len(good) <= SHORT else ()), get), f"{NEVER_WRITTEN} {render(rest)}")
+        return self._impossible_value_conflict((*(good if len(good) <= SHORT else ()), get), NEVER_WRITTEN_TO_KEY.format(render(rest)))
 
     def _divergence_conflict(self, one: _Chain, other: _Chain) -> Conflict:
         """Build the conflict for two chains that diverge, or that contain the same append."""

@@ -31,9 +31,20 @@ from ...models.registers import CasRegister, Register
 from ...specification import Specification
 from .result import NEVER, NONE, Conflict, returned
 
-__all__ = ["INVOKED_LATER", "NEVER_WRITTEN", "Conflict", "Zone", "Zones", "add_context_writes", "conflict", "overlap"]
+__all__ = [
+    "INVOKED_LATER",
+    "NEVER_WRITTEN",
+    "NEVER_WRITTEN_TO_KEY",
+    "Conflict",
+    "Zone",
+    "Zones",
+    "add_context_writes",
+    "conflict",
+    "overlap",
+]
 
 NEVER_WRITTEN = "nobody wrote"
+NEVER_WRITTEN_TO_KEY = NEVER_WRITTEN + " {} to this key"
 """The start of the reason for a read of a value that was never written."""
 
 INVOKED_LATER = "was invoked"

@@ -11,7 +11,7 @@ import sys
 import traceback
 from typing import Any
 
-from ...base.frames import is_installed, is_program
+from ...base.frames import is_installed, is_program, list_crash_frames
 from ...engines.patches import Patch
 from ...engines.refused_calls import advise_host
 from ...threaded.context import for_threads, stop_if_halted
@@ -36,7 +36,8 @@ def _stop(thread: SimThread) -> None:
     machine = machine_of(thread.engine)
     if machine.alive:
         machine.world.errors.note_fatal_refusal(machine, message, where)
-    machine.world.crash_now(machine, "EscapeError", message, where, [*map(str.rstrip, summary.format()), f"EscapeError: {message}"])
+    lines = [*map(str.rstrip, summary.format()), f"EscapeError: {message}"]
+    machine.world.crash_now(machine, "EscapeError", message, where, lines, list_crash_frames(summary))
     stop_if_halted()
     raise RuntimeError(message)  # cleanup code of a dead host
 

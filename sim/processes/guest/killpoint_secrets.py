@@ -21,7 +21,7 @@ else:
 
 __all__ = ["MAY_BE_SECRET", "list_code_keys", "list_code_names", "list_named_strings"]
 
-MAY_BE_SECRET = re.compile(r"(?i)pass|pwd|secret|token|auth|cred|cookie|session|[a-z]_?key|-key")
+MAY_BE_SECRET = re.compile(r"(?i)pass|pwd|secret|token|auth|cred|cookie|session|[a-z]_?key|-key|\b_*keys$")
 _MOST_PARTS, _MOST_ITEMS = 200, 50
 """The parts that are read of a value, and of one container in it.  Both bound the cost."""
 _MOST_NAMED = 200

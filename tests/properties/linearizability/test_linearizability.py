@@ -134,7 +134,7 @@ def test_each_candidate_has_its_own_line() -> None:
     ]
     verdict = Linearizable(CasRegister()).judge(history)
     text = "\n".join(lines_of(verdict))
-    assert "cannot be placed: the register holds None, not 7, as at the beginning" in text
+    assert "cannot be placed: the register holds None, not 7; no call has changed the initial state" in text
     assert text.count("could come next, but then the register holds") == 3
 
 

@@ -57,7 +57,7 @@ def assert_longest(part: Part, specification: Specification, possible: "list[boo
         # Pending reads are not candidates.
         open_then = [one for one in part.operations if one.invoked < first.completed and one.id not in placed]
         assert {one.id for one in open_then if one.completed is not None or not specification.pure(call_of(one))} <= {*told}
-        assert order.reasons[0][1].startswith("cannot be placed: ")
+        assert order.reasons[0][0] is order.stuck
         assert all(why.startswith(("could come next", "cannot come next")) for _one, why in order.reasons[1:])
         ends.append([specification.initial, *order.states()][-1])
     assert len({repr(end) for end in ends}) == len(ends) >= 1
@@ -155,7 +155,7 @@ def test_every_part_has_an_order_and_all_invalid_parts_are_reported() -> None:
     parts = {part.name: part for part in orders_of(Independent(Register()), history)}
     assert {name: part.status.value for name, part in parts.items()} == {"x": "valid", "y": "invalid", "z": "invalid"}
     assert [one.id for one in parts["x"].orders[0].operations] == [0, 1]
-    assert parts["y"].orders[0].reasons[0][1] == "cannot be placed: the register holds None, not 5, as at the beginning"
+    assert parts["y"].orders[0].reasons[0][1] == "the register holds None, not 5; no call has changed the initial state"
 
 
 def test_a_note_reports_an_order_that_was_not_found_in_time() -> None:

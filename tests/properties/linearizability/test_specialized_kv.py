@@ -96,7 +96,7 @@ def test_a_violation_is_explained_by_few_operations(which: str) -> None:
 def test_a_key_that_is_never_empty_is_not_read_as_empty() -> None:
     found = conflict(KeyValue("m,"), history(append("a,"), get(""), *LONG))
     assert found is not None
-    assert found.why == "nobody wrote ''"
+    assert found.why == "nobody wrote '' to this key"
     found = conflict(KeyValue("m,"), history(append("a,"), get("a,"), *LONG))
     assert found is not None
     assert found.why == "'a,' was appended, so it comes after 'm,', which a missing key holds"

@@ -244,7 +244,11 @@ REFUSED: list[tuple[Specification, list[tuple[str, Value, Value]], str]] = [
     (GrowSet(), [("add", 1, 1), ("read", None, ())], "1 is in the set, and the read does not show it"),
     (GrowSet(), [("read", None, (1,))], "1 is not in the set, and the read shows it"),
     (GrowSet(), [("add", 1, None), ("read", None, (1, 1))], "the read shows 1 twice"),
-    (Counter(), [("inc", None, None), ("add", 3, None), ("dec", None, None), ("read", None, 4)], "the counter holds 3, not 4"),
+    (
+        Counter(),
+        [("inc", None, None), ("add", 3, None), ("dec", None, None), ("read", None, 4)],
+        "the counter is 3, while the read returned 4",
+    ),
     (OwnedMutex(), [("acquire", "a", None), ("acquire", "a", None)], "'a' holds the lock"),
     (OwnedMutex(), [("acquire", "a", None), ("release", "b", None)], "'a' holds the lock, so 'b' cannot release it"),
     (OwnedMutex(), [("release", "b", None)], "the lock is free, so there is nothing to release"),

@@ -246,7 +246,7 @@ def test_the_reported_state_excludes_the_stuck_operations_own_write() -> None:
     history = rows(cas(0, 2, 0, 1), cas(1, 0, 2, None))
     verdict = Linearizable(CasRegister()).judge(history)
     assert verdict.evidence is not None
-    assert "the register holds None, and it expects 0, as at the beginning" in verdict.evidence.lines[0]
+    assert "the register holds None, and it expects 0; no call has changed the initial state" in verdict.evidence.lines[0]
 
 
 @pytest.mark.parametrize("specification", [FifoQueue(), PriorityQueue(), UnorderedQueue()])

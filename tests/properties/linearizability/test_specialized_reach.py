@@ -233,7 +233,7 @@ def test_thousands_of_increments_are_folded_into_a_small_conflict() -> None:
     verdict = Linearizable(Counter()).judge(history)
     assert verdict.evidence is not None
     assert len(verdict.evidence.operations) <= 7
-    assert "the counter holds 5000, not 4990" in "\n".join(verdict.evidence.lines)
+    assert "the counter is 5000, while the read returned 4990" in "\n".join(verdict.evidence.lines)
 
 
 @pytest.mark.medium

@@ -105,8 +105,8 @@ def test_a_counter_core_does_not_misreport_the_initial_value(tmp_path: Path) -> 
     path.write_text("\n".join([text[-1], *text[:-1]]))
     evidence = check(path, "counter").evidence
     assert evidence is not None
-    assert evidence.lines[-2].endswith("cannot be placed: the counter holds 1, not 0")
+    assert evidence.lines[-2].endswith("cannot be placed: the counter is 1, while the read returned 0")
     path.write_text(edn([(1, "read", "nil", "1")]))
     evidence = check(path, "counter").evidence
     assert evidence is not None
-    assert evidence.lines[0].endswith("the counter holds 0, not 1, as at the beginning")
+    assert evidence.lines[0].endswith("the counter is 0, while the read returned 1; no call has changed the initial state")

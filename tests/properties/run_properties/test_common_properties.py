@@ -86,8 +86,8 @@ def test_no_crash() -> None:
     allowed = story.verdict(NoCrash(frozenset({"KeyError"})))
     assert allowed.status is Status.VALID
     assert allowed.reason == "no host's program crashed, except for allowed crashes: KeyError (1 time)"
-    frames = tuple(f'  File "node.py", line {line}, in {name}\n    ...' for line, name in ((1, "main"), (3, "serve"), (7, "store")))
-    story.happens("crash", "n2", error="OSError", message="", where="node.py:7 in store", traceback=(*frames, "OSError"))
+    frames = tuple(("node.py", line, name, "...") for line, name in ((1, "main"), (3, "serve"), (7, "store")))
+    story.happens("crash", "n2", error="OSError", message="", where="node.py:7 in store", frames=frames)
     lines = story.verdict(NoCrash(frozenset({"KeyError"}))).evidence.lines
     assert lines[1:] == ("    at node.py:7 in store", "    called at node.py:3 in serve", "    called at node.py:1 in main")
 

@@ -12,7 +12,7 @@ from itertools import chain
 from typing import Any, NamedTuple
 
 from ....properties._secrets.masking import LONGEST_SECRET, are_secrets_shown, mask, mask_bytes, note_stored
-from ....properties._secrets.secret_patterns import MASK, is_secret_name
+from ....properties._secrets.secret_patterns import MASK, is_key_ring, is_secret_name
 from ....properties.rendering import is_unreadable, render_bytes
 from ....report.formatting import clean, short
 from ....sim.cpython.operands import EMPTY
@@ -274,7 +274,7 @@ def _mask_text(text: str | bytes) -> str | bytes:
 
 def _note_entries(entries: Iterable[tuple[object, object]]) -> None:
     for name, value in entries:
-        if isinstance(name, str) and is_secret_name(name):
+        if isinstance(name, str) and (is_secret_name(name) or is_key_ring(name)):
             _note_strings((name,), value)
 
 

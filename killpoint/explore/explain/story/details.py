@@ -8,14 +8,14 @@ from math import inf
 from ....properties.verdict import SERVICE_INCIDENT
 from ....report.failures.story import StoryRow
 from ....report.failures.story_connections import ConnectionRow, describe_message
-from ....report.formatting import CONNECTION_FAULTS, connection_fault_text, describe_loss, event_text, format_count
+from ....report.formatting import CONNECTION_FAULTS, connection_fault_text, describe_loss, event_text, format_count, value_text
 from ....report.segments import is_bare, segment_of
 from ....sim.record import is_stall
 from ....sim.recording.trace import ServerSegment, TraceEvent
 from ..items import count_words
 from .context import Context
 
-__all__ = ["concerns_failure", "describe_event", "describe_incident", "list_messages"]
+__all__ = ["concerns_failure", "describe_crash", "describe_event", "describe_incident", "list_messages"]
 
 _ROUTINE = frozenset(
     {"send", "deliver", "drop", "disk", "step", "suspend", "killpoint", "log", "observe", "escape", "invoke", "complete", "start", "exit"}
@@ -31,6 +31,11 @@ def describe_incident(event: TraceEvent, strikes: Mapping[int | None, float]) ->
     if event.kind == "file-read":
         return f"reads {format_count(int(str(event.detail['size'])), 'byte')} from {event.detail['path']} on {event.detail['owner']}"
     return "gets SIGTERM" if event.kind == "sigterm" else f"{event.kind} {event_text(event)}".rstrip()
+
+
+def describe_crash(event: TraceEvent) -> str:
+    """Describe the crash of a host's program."""
+    return f"crashes with {value_text(event.detail.get('error'), 160)}"
 
 
 def describe_event(event: TraceEvent) -> StoryRow | None:

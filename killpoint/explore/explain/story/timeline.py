@@ -50,7 +50,12 @@ def choose_steps(context: Context, traced: TracedRun | None, *, is_complete: boo
     for rank, step in enumerate(details, len(steps) + 1):
         chosen.append(step._replace(row=replace(step.row, rank=rank, is_context=True, is_detail=True)))
     rows = [step.row for step in sorted(chosen, key=_locate)]
-    return [replace(row, text=clean(row.text, _TEXT), outcome=clean(row.outcome, _TEXT), reaction=clean(row.reaction)) for row in rows]
+    return list(map(_clean, rows))
+
+
+def _clean(row: StoryRow) -> StoryRow:
+    texts = {name: clean(getattr(row, name), _TEXT) for name in ("text", "outcome", "result", "remark")}
+    return replace(row, reaction=clean(row.reaction), **texts)
 
 
 def _locate(step: Step) -> tuple[float, int, float]:

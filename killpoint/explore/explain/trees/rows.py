@@ -104,15 +104,22 @@ class Formatter:
         self._is_inferred |= span.sender in self._recorder.process_hosts
         return row
 
+    def describe_answer(self, request: Span) -> tuple[str, str]:
+        """Return the unmasked answer to a request, and a remark on their delivery.  Both are empty if there is no answer."""
+        if request.answer is None:
+            return "", ""
+        _, fate = self._read_message(request)
+        text, loss = self._read_message(request.answer)
+        has_arrived = all(row.arrived is not None for row in self._list_sends(request))
+        remarks = [fate] if fate and has_arrived else []
+        remarks += [f"answer {loss}"] if loss else []
+        if not loss and self._is_answered_late(request):
+            remarks.append("after the call had ended")
+        return f"-> {text}", f"({'; '.join(remarks)})" if remarks else ""
+
     def _describe_outcome(self, request: Span, fate: str) -> str:
         if request.answer is not None:
-            text, loss = self._read_message(request.answer)
-            has_arrived = all(row.arrived is not None for row in self._list_sends(request))
-            remarks = [fate] if fate and has_arrived else []
-            remarks += [f"answer {loss}"] if loss else []
-            if not loss and self._is_answered_late(request):
-                remarks.append("after the call had ended")
-            return f"-> {text}  ({'; '.join(remarks)})" if remarks else f"-> {text}"
+            return "  ".join(filter(None, self.describe_answer(request)))
         if fate:
             return fate
         deaths = [step.ending for step in request.select(Part) if step.ending is not None and not step.is_continued]
