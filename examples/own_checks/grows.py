@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from killpoint.properties import Event, Evidence, Judged, Monitor, Need, Observe, Status, Verdict
+from killpoint.properties import Event, Evidence, Judged, Monitor, Need, Observe, Status, Verdict, type_line
 
 
 @dataclass(frozen=True)
@@ -38,7 +38,7 @@ class _Growing:
         self.changes += 1
         if before.values[key] < event.values[key]:
             return None
-        lines = tuple(f"{each.host} said {each.values[key]} at {each.time:.3f} s" for each in (before, event))
+        lines = tuple(type_line(f"{each.host} said {each.values[key]} at {each.time:.3f} s", event=each.index) for each in (before, event))
         events = (before.index, event.index)
         evidence = Evidence("fell", lines, events=events, hosts=(event.host,))
         reason = f"{key} of {event.host} fell"
