@@ -23,7 +23,6 @@ from killpoint.explore.explain.table import budget
 from killpoint.explore.explain.wrong_answer import find_wrong_answer
 from killpoint.properties import KeyValue, Linearizable, Register, RevocationEnforced
 from killpoint.report.answers.text import describe_step
-from killpoint.report.failures.eliding import shorten_apart
 from killpoint.report.failures.timeline_html import failure_html
 from killpoint.sim import codec
 from killpoint.sim.schedule import Call, Inject, Schedule
@@ -310,14 +309,6 @@ def test_a_request_that_arrives_during_a_recovery_has_its_functions():
     assert answer.text == "answers c2 None"
 
 
-def test_long_values_keep_the_part_in_which_they_differ():
-    texts = [f"Card(owner='{'x' * 80}', ballot={ballot}, note='{'y' * 80}')" for ballot in (3, 4)]
-    first, second = (shorten_apart(text, texts, 50) for text in texts)
-    assert (first[:5], len(first)) == ("Card(", 50)
-    assert "ballot=3" in first
-    assert "ballot=4" in second
-
-
 def test_a_background_change_that_a_request_reads_gets_a_row():
     def expire(table):
         table.clear()
@@ -519,6 +510,20 @@ def test_a_request_keeps_the_requests_that_follow_its_first_steps():
 
     rows = explain(type("Busy", (Box,), {"hosts": {"db": busy, "r1": replica}})).story.requests
     assert [row.text for row in rows if row.kind == "remark" or row.sender == "db"] == ["... more steps", "'late'"] * 2
+
+
+def test_a_story_has_only_the_first_and_the_last_requests_of_a_long_tree():
+    async def polling(host):
+        while True:
+            message = await host.receive()
+            for number in range(100 if message.body == "get" else 0):
+                await host.request("r1", number, timeout=1)
+            message.reply(None)
+
+    story = explain(type("Polling", (Box,), {"hosts": {"db": polling, "r1": replica}})).story
+    polls = [int(row.text) for row in story.requests if row.sender == "db"]
+    assert polls == [*range(59), *range(90, 100)]
+    assert story.other_requests == 31
 
 
 @pytest.mark.parametrize("question", [("calls", "log_in"), ("lines", "log_in"), ("writes", "log"), ("errors",)])

@@ -21,31 +21,23 @@ from typing import Any
 import msgspec
 
 from ...properties.verdict import EvidenceRow, Status, Verdict
-from ...sim.record import Record, Strike
+from ...sim.record import Record
 from ...sim.recording.trace import TraceEvent
-from ...sim.schedule import Call
-from ..failures.actions import add_damage
+from ..failures.actions import add_damage, describe_actions
 from ..failures.crash_report import CrashReport
 from ..failures.race_html import race_report_html
 from ..failures.races import RaceReport
 from ..failures.statements import statement_report_html
 from ..failures.story import Story
 from ..failures.timeline_html import failure_html
-from ..formatting import clean, event_text, format_action_time, seconds
+from ..formatting import clean, event_text, seconds
 from ..messages import arrows, message_types
 from ..page import asset, document, escape_html, wrap_in_iframe
 from ..text import (
-    RECOVERY_LABEL,
-    action_text,
-    cut_short,
-    describe_action_effects,
-    list_decisive_reads,
+    list_run_rows,
     noise_text,
     operation_lines,
-    override_text,
-    read_back_text,
     settings_text,
-    strike_text,
     verdict_lines,
 )
 from ..verdicts import list_evidence_rows
@@ -199,35 +191,21 @@ def _item_line(item: Item) -> str:
 
 def _schedule_html(record: Record) -> str:
     """Return the schedule as an HTML table.  Each row links to its event in the diagram."""
-    strikes: dict[int, Strike] = {strike.action: strike for strike in record.strikes}
-    invokes = [event for event in record.trace or () if event.kind == "invoke"]
-    invocations = {(event.time, str(event.detail.get("process", event.host)).partition(".")[0]): event.index for event in invokes}
-    rows = []
-    others = describe_action_effects(record)
-    short = cut_short(record.schedule, record.strikes, record.calmed)
-    for place, action in enumerate(record.schedule.actions):
-        what, more = action_text(action, at_length=True, cut_short=place in short)
-        strike = strikes.get(place)
-        became = strike_text(strike, at_length=True) if strike is not None else others.get(place, "")
-        target = strike.index if strike is not None and strike.struck else None
-        if started := record.loads.get(place):
-            target = record.history.operation(started[0]).invoked
-        elif isinstance(action, Call) and place not in record.missed:
-            target = invocations.get((action.at, action.client))
-        style = "became struck" if strike is not None and strike.struck else "became"
-        words = " — ".join(filter(None, (more, became)))
-        detail = f'<br><span class="{style}">{escape_html(words)}</span>' if words else ""
-        link = f' data-event="{target}"' if target is not None else ""
-        rows.append(f"<tr{link}><td>{format_action_time(action.at)}</td><td>{escape_html(what)}{detail}</td></tr>")
-    if record.calmed is not None:
-        calm = next((f' data-event="{event.index}"' for event in record.trace or () if event.kind == "calm"), "")
-        rows.append(f"<tr{calm}><td>{seconds(record.calmed)}</td><td>{RECOVERY_LABEL}</td></tr>")
-    for read in list_decisive_reads(record):
-        what = f'{escape_html(read_back_text(read, record.schedule))}<br><span class="became">in the read-back</span>'
-        rows.append(f'<tr data-event="{read.invoked}"><td>{seconds(read.invoked_at)}</td><td>{what}</td></tr>')
-    overrides = [override_text(override, record.statistics.servers) for override in record.schedule.overrides]
-    rows += [f"<tr><td></td><td>{escape_html(text)}</td></tr>" for text in overrides]
-    return f'<table class="plan">{"".join(rows)}</table>'
+    rows, ending = list_run_rows(record)
+    cells = []
+    for row, shown in zip(rows, describe_actions(record, rows), strict=True):
+        time, what, *more = row.cells
+        words = " — ".join(filter(None, more))
+        detail = f'<br><span class="became{" struck" * (shown.kind == "fault")}">{escape_html(words)}</span>' if words else ""
+        events = shown.events
+        if row.action is None and row.time == record.calmed:
+            events = events or tuple(event.index for event in record.trace or () if event.kind == "calm")
+        elif row.action is not None and (started := record.loads.get(row.action)):
+            events = (record.history.operation(started[0]).invoked,)
+        link = f' data-event="{events[0]}"' if events else ""
+        cells.append(f"<tr{link}><td>{time}</td><td>{escape_html(what)}{detail}</td></tr>")
+    cells += [f"<tr><td></td><td>{escape_html(line)}</td></tr>" for line in ending]
+    return f'<table class="plan">{"".join(cells)}</table>'
 
 
 _PANEL = (

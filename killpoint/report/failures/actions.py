@@ -16,7 +16,7 @@ from ..text import ScheduleRow, describe_strike, list_run_rows
 from .crash_report import CrashReport, describe_damage
 from .story import ACTIONS, Story, StoryRow
 
-__all__ = ["RowLimit", "add_actions", "add_damage", "blames_event", "describe_call", "drop_action"]
+__all__ = ["RowLimit", "add_actions", "add_damage", "blames_event", "describe_actions", "describe_call", "drop_action"]
 
 RowLimit = int | Literal["auto"] | None
 """The most rows of a story, `auto` for those of the long form, or None for all."""
@@ -34,10 +34,11 @@ def add_actions(record: Record, story: Story, limit: RowLimit = "auto") -> Story
     planned, ending = list_run_rows(record, has_reads=False)
     evidence = record.failure.evidence if record.failure else None
     named = evidence.operations[-_MOST_CALLS:] if evidence else ()
-    calls = {operation.id: operation for operation in record.history.operations}
-    rows = list(_list_actions(record, planned, calls))
+    rows = list(describe_actions(record, planned))
+    shown = {row.operation for row in rows}
+    calls = {operation.id: operation for operation in record.history.operations if operation.id not in shown}
     wanted = [*named, *(step.operation for step in story.rows if not step.is_context)]
-    rows += [describe_call(calls.pop(number)) for number in wanted if number in calls]
+    rows += [describe_call(calls[number]) for number in dict.fromkeys(wanted) if number in calls]
     rows = [replace(row, text=f"{row.text} in the read-back") if row.operation in record.read_back else row for row in rows]
     if named and not any(step.mark for step in story.rows):
         decisive = record.history.operation(named[-1])
@@ -104,8 +105,9 @@ def _sort(rows: Sequence[StoryRow]) -> list[StoryRow]:
     return sorted(rows, key=lambda row: (round(row.time, 6), row.index))
 
 
-def _list_actions(record: Record, planned: Sequence[ScheduleRow], calls: dict[int, Operation]) -> Iterator[StoryRow]:
-    """Yield a row for each row of the schedule.  Remove the calls that they show from `calls`."""
+def describe_actions(record: Record, planned: Sequence[ScheduleRow]) -> Iterator[StoryRow]:
+    """Yield a row for each row of the schedule, with its trace events."""
+    calls = {operation.id: operation for operation in record.history.operations}
     strikes = {strike.action: strike for strike in record.strikes if strike.struck}
     started: dict[tuple[str, str], list[Operation]] = {}
     for operation in calls.values():
@@ -117,7 +119,7 @@ def _list_actions(record: Record, planned: Sequence[ScheduleRow], calls: dict[in
     for row in planned:
         action = None if row.action is None else record.schedule.actions[row.action]
         _, what, when, effect = row.cells
-        shown = StoryRow(row.time, index, "", "action", "; ".join(filter(None, (f"{what} {when}".rstrip(), effect))))
+        shown = StoryRow(row.time, index, "", "action", "; ".join(filter(None, (f"{what} {when}".rstrip(), effect))), events=row.events)
         if isinstance(action, Inject) and row.action in strikes:
             strike = strikes[row.action]
             shown = replace(_describe_fault(strike, what, when), events=(strike.index, *effects.get(strike.index, ())))

@@ -7,9 +7,9 @@ from collections.abc import Collection, Sequence
 from difflib import SequenceMatcher
 from itertools import groupby
 
-from ..formatting import short
-
-__all__ = ["elide", "shorten_apart"]
+__all__ = [
+    "elide",
+]
 
 _TOKEN = re.compile(r"\w{1,32}|\W")
 """A longer word, such as a signature, may be cut."""
@@ -19,8 +19,6 @@ _SIMILARITY = 0.6
 """The cutoff of `difflib.get_close_matches`.  A less similar text is about something else."""
 _DIFFERENCE = 40
 """The characters that one difference keeps.  A UUID fits, and the start of a longer difference tells the rows apart."""
-_CONTEXT = 24
-"""The most equal characters that are shown before the difference between two texts."""
 _SHORTEST_GAP = 6
 """Cutting fewer characters would save next to nothing."""
 
@@ -62,24 +60,3 @@ def _find_differences(tokens: list[str], others: Sequence[str]) -> list[tuple[in
     if nearest is None or nearest.ratio() < _SIMILARITY:
         return []
     return [(first, last) for tag, first, last, _, _ in nearest.get_opcodes() if tag != "equal"]
-
-
-def shorten_apart(text: str, others: Sequence[str], limit: int) -> str:
-    """Cut a masked text to `limit` characters.  If it would then look like another text, keep its start and their first difference."""
-    same = max((_count_common(text, other) for other in others if other != text), default=0)
-    return _keep_position(text, same, limit)
-
-
-def _keep_position(text: str, position: int, limit: int) -> str:
-    """Cut a text so that it keeps its start and the character at `position`."""
-    if len(text) <= limit or position < limit * 3 // 4:
-        return short(text, limit)
-    head = text[: limit // 3].rstrip()
-    earliest = max(position - min(_CONTEXT, limit // 3), len(head))
-    start = text.rfind(" ", earliest, position) + 1 or earliest
-    return short(f"{head}\u2026 {text[start:]}", limit)
-
-
-def _count_common(text: str, other: str) -> int:
-    differences = (place for place, (one, two) in enumerate(zip(text, other, strict=False)) if one != two)
-    return next(differences, min(len(text), len(other)))

@@ -7,11 +7,9 @@ from collections.abc import Sequence
 from ..formatting import clean, format_count, seconds
 from ..page import escape_html
 from .source_html import escape_text
-from .story import Story, TraceRow
+from .story import CAUSES, Story, TraceRow
 
 __all__ = ["format_trees", "split_trees"]
-
-_CAUSES = ("call", "start", "request")
 
 
 def split_trees(rows: Sequence[TraceRow]) -> list[Sequence[TraceRow]]:
@@ -37,7 +35,7 @@ def _describe_omissions(story: Story) -> list[str]:
 
 
 def _format_tree(tree: Sequence[TraceRow], *, has_steps: bool) -> str:
-    causes = [row for row in tree if row.kind in _CAUSES]
+    causes = [row for row in tree if row.kind in CAUSES]
     period = tree[0].time, max(max(row.time, row.ended or 0) for row in causes)
     return _format_node(tree, period, has_steps=has_steps)
 
@@ -46,7 +44,7 @@ def _format_node(tree: Sequence[TraceRow], period: tuple[float, float], *, has_s
     """Return a row with the rows below it.  Only the rows above a request are unfolded."""
     row = tree[0]
     inner = "".join(_format_node(each, period, has_steps=has_steps) for each in split_trees(tree[1:]))
-    if row.kind not in _CAUSES and not has_steps:
+    if row.kind not in CAUSES and not has_steps:
         return inner
     text = f"{escape_text(row.text)} <em>{escape_text(row.outcome)}</em>"
     if row.count > 1:
@@ -54,12 +52,12 @@ def _format_node(tree: Sequence[TraceRow], period: tuple[float, float], *, has_s
     if row.source is not None:
         text += f" <small>{escape_text(str(row.source))}</small>"
     style = "step"
-    if row.kind in _CAUSES:
+    if row.kind in CAUSES:
         hosts = f"{row.sender} > {row.host}" if row.sender else row.host
         style, text = "request", f"<span><b>{escape_text(hosts)}</b> {text}</span><time>{seconds(row.time)}</time>{_draw_bar(row, period)}"
     if not inner:
         return f'<div class="{style}"><div class="leaf" data-step="{row.kind}">{text}</div></div>'
-    is_open = row.kind != "start" and any(each.kind in _CAUSES for each in tree)
+    is_open = row.kind != "start" and any(each.kind in CAUSES for each in tree)
     return f'<details class="{style}"{" open" * is_open}><summary>{text}</summary>{inner}</details>'
 
 

@@ -13,6 +13,7 @@ from ..formatting import clean
 
 __all__ = [
     "ACTIONS",
+    "CAUSES",
     "CodePlace",
     "ExecutedLine",
     "RaisedError",
@@ -27,6 +28,9 @@ __all__ = [
 
 ACTIONS = ("call", "fault", "action")
 """The kinds of row that are not steps."""
+
+CAUSES = ("call", "start", "request")
+"""The kinds of row in a request tree for which hosts work."""
 
 _FRAMES = 3
 """The most frames that `StoryRow.locate` names."""

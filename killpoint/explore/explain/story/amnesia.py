@@ -15,8 +15,8 @@ from types import FrameType
 from typing import NamedTuple
 
 from ....properties.verdict import Status
-from ....report.failures.eliding import shorten_apart
-from ....report.formatting import seconds
+from ....report.failures.eliding import elide
+from ....report.formatting import seconds, short
 from ....report.segments import carries_data
 from ....sim.base.run_options import BRIEF, FULL
 from ....sim.record import Record, is_stall
@@ -51,7 +51,7 @@ class Forgotten(NamedTuple):
         """State the result of the trial."""
         written, reset = self.written, self.reset
         values = [format_snapshot(change.new, _COMPARED) for change in (written, reset)]
-        old, new = (shorten_apart(value, values, _SHOWN) for value in values)
+        old, new = (short(elide(value, values, (), _SHOWN), 2 * _SHOWN) for value in values)
         return (
             f"The run passes if {written.host} keeps {written.variable} across its restart at {seconds(self.restart.time)}. "
             f"It was {old}, last written at {' < '.join(map(str, written.stack[:2]))}. "

@@ -12,7 +12,7 @@ from ....report.answers.masking import mask_rows
 from ....report.answers.rows import TrafficRow
 from ....report.answers.text import format_values
 from ....report.answers.traffic import read_sends
-from ....report.failures.story import TraceRow
+from ....report.failures.story import CAUSES, TraceRow
 from ....report.formatting import call_text, event_text, seconds
 from ....report.run_secrets import note_run_secrets
 from ....report.segments import carries_data, segment_of
@@ -29,6 +29,9 @@ _DEEPEST = 60
 
 _MOST_REQUESTS, _MOST_STEPS = 50, 60
 """The calls, starts and requests after which a story gets no further tree, and the steps that it has of each."""
+
+_LAST_REQUESTS, _FEWEST_TREES = 10, 4
+"""The requests that a cause keeps beyond its steps, and the trees that one long tree cannot displace."""
 
 
 class Formatter:
@@ -175,41 +178,38 @@ class Formatter:
 
     # -- whole trees ------------------------------------------------------------------------------
 
-    def list_trees(self, roots: Iterable[Span], start_steps: int = sys.maxsize, most_steps: int = sys.maxsize) -> list[TraceRow]:
-        """Return some trees in the order of time.
+    def list_trees(self, roots: Iterable[Span], start_steps: int, most_steps: int = sys.maxsize, most: float = inf) -> list[TraceRow]:
+        """Return the trees of the first roots in the order of time.  No further tree follows once they have `most` causes.
 
-        A start has about `start_steps` rows, and not the steps of its requests.  A call or a request has about `most_steps` of its own.
+        A start has `start_steps` steps, and not those of its requests.  A call or a request has `most_steps` of its own.
         """
-        rows: list[TraceRow] = []
-        for root in sorted(roots, key=lambda root: (root.time, root.kind != "start", root.index)):
+        trees: dict[Span, list[TraceRow]] = {}
+        for root in roots:
+            if most <= 0 and len(trees) >= _FEWEST_TREES:
+                break
             callers = [self._describe_step(replace(each, is_continued=True, time=root.time)) for each in root.callers]
-            rows += [replace(row, depth=depth) for depth, row in enumerate(callers)]
-            rows += _indent(self._list_cause(root, start_steps if root.kind == "start" else most_steps, 0), len(callers))
-        return list(mask_rows(rows))
+            rows = self._list_cause(root, start_steps if root.kind == "start" else most_steps, 0)
+            trees[root] = [*(replace(row, depth=depth) for depth, row in enumerate(callers)), *_indent(rows, len(callers))]
+            most -= sum(row.kind in CAUSES for row in rows)
+        order = sorted(trees, key=lambda root: (root.time, root.kind != "start", root.index))
+        return list(mask_rows([row for root in order for row in trees[root]]))
 
     def list_first_trees(self, roots: Sequence[Span]) -> tuple[list[TraceRow], int]:
-        """Return the trees of the first roots for a story, and the number of the other requests and calls of the run."""
-        chosen: list[Span] = []
-        shown: set[Span] = set()
-        for root in roots:
-            if len(shown) < _MOST_REQUESTS and root not in shown:
-                chosen.append(root)
-                shown.update(self._list_causes(root))
-        others = [span for span in self._recorder.table.causes if span.kind != "start" and span not in shown]
-        return self.list_trees(chosen, _MOST_STEPS, _MOST_STEPS), sum(not self.is_set_up(span) for span in others)
-
-    def _list_causes(self, root: Span) -> list[Span]:
-        requests = [] if root.kind == "start" else [span for span in root.list_requests() if not self.is_set_up(span)]
-        return [root, *(span for request in requests for span in self._list_causes(request))]
+        """Return the trees of a story, and the number of the other requests and calls of the run."""
+        rows = self.list_trees(roots, _MOST_STEPS, _MOST_STEPS, _MOST_REQUESTS)
+        total = sum(span.kind != "start" and not self.is_set_up(span) for span in self._recorder.table.causes)
+        return rows, max(total - sum(row.count for row in rows if row.kind in ("call", "request")), 0)
 
     def _list_cause(self, cause: Span, most: int, depth: int) -> list[TraceRow]:
-        """Return the row of a cause, and the rows below it.  The requests that follow the first `most` steps are kept."""
+        """Return the row of a cause, and the rows below it.  Beyond `most` steps, only its last requests follow."""
         steps = list(cause.walk())
         rows = self._list_steps(cause, set(steps[:most]), None if cause.kind == "start" else most, depth)
         if len(steps) > most:
             rows.append(TraceRow(steps[most].time, cause.host, 0, "remark", "... more steps"))
             later = [span for span in steps[most:] if isinstance(span, Span) and span.kind == "request" and cause.kind != "start"]
-            rows += self._join_equal(self._list_cause(span, most, depth + 1) for span in later if not self.is_set_up(span))
+            rows += self._join_equal(
+                self._list_cause(span, most, depth + 1) for span in later[-_LAST_REQUESTS:] if not self.is_set_up(span)
+            )
         return [self.describe_cause(cause), *_indent(rows)]
 
     def _list_steps(self, parent: Span | Part, shown: set[Event], most: int | None, depth: int) -> list[TraceRow]:
