@@ -539,11 +539,13 @@ def test_a_host_that_crashes_in_the_check_for_hangs_has_a_row():
             message.reply(None)
 
     text = report(with_host(fragile, properties=(), recovery_time=5), PUT, Inject(1.0, faults.Kill("db", duration=0.1)))
-    assert re.search(r"<- stalls .* db crashes with KeyError in the check for hangs \[\S+ fragile\]", " ".join(text.split()))
+    assert re.search(r"db crashes with KeyError in the check for hangs \[\S+ fragile\] .* <- stalls", " ".join(text.split()))
 
 
 def test_many_wrapped_calls_give_way_so_that_a_report_fits_40_lines():
     class Refusing(Table):
+        properties = (Linearizable(KeyValue(), functions=frozenset({"put", "get"})),)
+
         @operation()
         async def ask(self, client):
             raise killpoint.Failed("the pool is empty, and " * 5)
