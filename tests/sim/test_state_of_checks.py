@@ -68,6 +68,12 @@ def test_the_state_of_a_check_is_left_out_and_that_of_a_host_is_named(find_names
     assert find_names(host="OTHER.append(1)", **{place: ", ".join(USES)}) == ("system.OTHER",)
 
 
+def test_the_users_own_state_stays_named_when_a_later_run_changes_a_package(find_names):
+    assert find_names(host="SEEN.append(1) if not SEEN else vendor.add()") == ("system.SEEN", "vendor.items")
+    record = Session(importlib.import_module("system").System, reload=()).finish()
+    assert record.statistics.own_shared_state == ("system.SEEN",)
+
+
 @pytest.mark.parametrize("use", USES)
 def test_state_that_a_host_uses_too_is_named(find_names, use):
     assert find_names(host=use, check=use) == (USES[use],)

@@ -245,6 +245,45 @@ class Lagging:
         return Verdict(self.name, Status.INVALID if is_late else Status.VALID, "it is behind")
 
 
+def declare_lagging_machine(base, seconds):
+    """Return a machine whose invariant holds only if the final call comes that long after the faults."""
+
+    class Slow(Correct):
+        properties = ()
+
+        @operation(final=True)
+        async def look(self, client):
+            pass
+
+    class Waiting(base):
+        scenario = Slow
+
+        @invariant()
+        def has_caught_up(self):
+            history = self.cluster.history
+            calm = [event.time for event in history if getattr(event, "kind", "") == "calm"]
+            if calm:
+                assert all(call.invoked_at > calm[0] + seconds for call in history.operations if call.function == "look")
+
+    return Waiting
+
+
+@pytest.mark.long_runs
+@pytest.mark.parametrize("base", [Watched, Acting])
+def test_a_long_run_whose_invariant_fails_on_a_final_call_is_repeated_with_time_to_catch_up(base, records, monkeypatch):
+    monkeypatch.setattr(long_runs, "_choose_budget", lambda _ctx: 2_000)
+    explore(declare_lagging_machine(base, 100), 2, nemesis="long-runs")
+    assert [(each.failure, each.schedule.catch_up) for each in records] == [(None, True)] * 2
+
+
+@pytest.mark.long_runs
+def test_an_invariant_that_fails_after_the_time_to_catch_up_fails_the_test(records, monkeypatch):
+    monkeypatch.setattr(long_runs, "_choose_budget", lambda _ctx: 500)
+    with pytest.raises(AssertionError, match=r"has_caught_up\(\) failed in the recovery phase"):
+        explore(declare_lagging_machine(Watched, 10**6), 1, nemesis="long-runs")
+    assert [each.schedule.catch_up for each in records] == [True]
+
+
 @pytest.mark.long_runs
 def test_a_long_run_that_needs_time_to_catch_up_is_repeated_with_it_and_counted_once(records, monkeypatch):
     monkeypatch.setattr(long_runs, "_choose_budget", lambda _ctx: 2_000)

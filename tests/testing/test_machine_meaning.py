@@ -13,6 +13,7 @@ from pathlib import Path
 from unittest import SkipTest
 
 import pytest
+import trio
 from hypothesis import Phase, reproduce_failure, settings
 from hypothesis import strategies as st
 from hypothesis.database import InMemoryExampleDatabase
@@ -331,6 +332,28 @@ def test_an_invariant_sees_the_restart_in_the_recovery_phase():
             assert not self.cluster.find(boots=2)
 
     assert "boots_once fails" in fail(Killing)
+
+
+def test_an_invariant_sees_a_change_in_the_recovery_phase_that_is_not_in_the_history():
+    async def lock_later(host):
+        await trio.sleep(500)
+        await host.disk.write("lock", b"")
+        await host.receive()
+
+    class Locking(Scenario):
+        hosts = dict.fromkeys(["n1"], lock_later)
+        calm = 1000
+        waive = ("no-faults",)
+
+    class Looking(ClusterMachine):
+        scenario = Locking
+
+        @invariant()
+        def is_unlocked(self):
+            assert not self.cluster.files("n1").exists("lock")
+
+    text = fail(Looking, max_examples=1)
+    assert "is_unlocked() failed in the recovery phase" in text
 
 
 def read_size(state):

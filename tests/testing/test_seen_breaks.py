@@ -118,6 +118,16 @@ def test_a_stall_that_only_another_write_ends_is_a_violation():
     assert failure.reason.startswith("order(")
 
 
+def test_a_write_with_an_unknown_outcome_does_not_hide_the_stall_that_it_ends():
+    async def restocks_with_an_error(host, request):
+        reply = await needs_a_restock_after_a_restart(host, request)
+        return "status 504" if request == "restock" else reply
+
+    failure = run(Schedule("Shop", 1, STORY), declare(restocks_with_an_error)).failure
+    assert failure.name == "NoHang"
+    assert failure.reason.startswith("order(")
+
+
 def test_the_first_probe_of_a_write_does_not_hide_the_stall_of_a_read():
     @operation()
     async def get(self, client):

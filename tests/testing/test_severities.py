@@ -40,6 +40,12 @@ def test_a_waiver_with_a_subject_leaves_the_other_subjects(waiver, left):
     assert [doubt.subject for doubt in decide((), doubts, strict=True, waive=[waiver]).blocking] == left
 
 
+@pytest.mark.parametrize(("mild", "grave"), [("operation-never-ok", "write-never-ok"), ("undecided", "never-decided")])
+def test_the_waiver_of_a_code_leaves_its_graver_form(mild, grave):
+    doubts = [make_doubt("unknown", code) for code in (mild, grave)]
+    assert [doubt.code for doubt in decide((), doubts, waive=[mild]).blocking] == [grave]
+
+
 def test_an_undecided_run_makes_a_search_unknown_unless_that_is_waived():
     doubts = [make_doubt("unknown", "undecided")]
     assert (decide((), doubts).status, decide((), doubts, waive=["undecided"]).status) == ("unknown", "valid")

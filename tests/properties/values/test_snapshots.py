@@ -240,6 +240,12 @@ class Tagged:
     served_by: str = attrs.field(eq=False, default="")
 
 
+@attrs.define
+class Stamped:
+    text: str
+    served_by: str = attrs.field(eq=False)
+
+
 class Open(pydantic.BaseModel, extra="allow"):
     pass
 
@@ -264,6 +270,8 @@ class Cell:
         (Row("a", ["n1"]), Row("a", ["n2"])),
         (Row("a", []), Row("b", [])),
         (Tagged("A", "n1"), Tagged("a", "n2")),
+        (Stamped("a", "n1"), Stamped("a", "n2")),
+        (Stamped("a", "n1"), Stamped("b", "n1")),
         (Open(a=1), Open(a=1)),
         (Open(a=1), Open(a=2)),
         (Model(left=1), Model(left=1, right=None)),

@@ -13,7 +13,7 @@ from killpoint.sim.recovery.caller import Caller, Result
 from killpoint.sim.recovery.comparison import compare
 from killpoint.sim.recovery.control import list_changes
 from killpoint.sim.recovery.probes import Probes
-from killpoint.sim.recovery.rounds import Round, Rounds
+from killpoint.sim.recovery.rounds import Round, Rounds, Size
 from killpoint.sim.recovery.table import Table
 
 
@@ -44,6 +44,14 @@ def test_a_failed_probe_is_contested_unless_it_never_worked_and_fails_alike_with
     errors = "stuck", "stuck" if has_same_error else "busy"
     faulty, control = (Table((Round([Result(probe, Outcome.INFO, error)]),)) for error in errors)
     assert compare(faulty, control).list_contested([probe.identity] * has_worked) == ([probe] if has_worked or not has_same_error else [])
+
+
+@pytest.mark.parametrize("has_ended", [False, True])
+def test_a_round_in_which_the_control_run_has_stopped_excuses_no_stall(has_ended):
+    call = put("k1")
+    stalled = Round([Result(Probes(Store.operations(), [call]).copy(call), Outcome.INFO, "timeout")])
+    control = Table((stalled._replace(is_complete=has_ended, size=Size.LONG),))
+    assert compare(Table((stalled,)), control).is_settled is has_ended
 
 
 @pytest.mark.parametrize(("work", "is_complete"), [(10, False), (10_000, True)])
