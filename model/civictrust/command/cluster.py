@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from time import monotonic, sleep
+from typing import Any
 
 import msgspec
 
@@ -57,12 +58,14 @@ class Client:
         A running node may be about to rejoin.  It is skipped only if it was removed or not yet added, and never with `keep_running`.
         """
         answers = self.request_from_each(("status",))
-        removed = [name for name, member in self.cluster.member_changes.items() if not member]
+        # The ledger also knows the changes whose reply was lost, and those of other operators.
+        changes = {**self.cluster.member_changes, **dict(_find_leader_status(answers).get("choices", ()))}
+        removed = [name for name, member in changes.items() if not member]
         members = find_members(answers) or [name for name in answers if name not in removed]
         gone = [name for name, answer in answers.items() if isinstance(answer, Exception)]
         if not keep_running:
             gone += removed
-            gone += [name for name in self.cluster.spares if name not in self.cluster.member_changes]
+            gone += [name for name in self.cluster.spares if name not in changes]
         skipped = [name for name in answers if name in gone and name not in members]
         if len(skipped) == len(answers):
             return []
@@ -203,12 +206,15 @@ class Client:
 
 
 def find_members(statuses: Asked) -> tuple[str, ...]:
-    """Return the members according to the leader of the highest epoch and term, or () if no node leads."""
+    """Return the members according to the leader, or () if no node leads."""
+    return tuple(_find_leader_status(statuses).get("members", ()))
+
+
+def _find_leader_status(statuses: Asked) -> dict[str, Any]:
+    """Return the status of the leader of the highest epoch and term.  It is empty if no node leads."""
     reports = [dict(status) for status in statuses.values() if isinstance(status, tuple)]
     leaders = [facts for facts in reports if facts.get("role") == "leader"]
-    if not leaders:
-        return ()
-    return tuple(max(leaders, key=lambda facts: (facts.get("epoch", 0), facts.get("term", 0)))["members"])
+    return max(leaders, key=lambda facts: (facts.get("epoch", 0), facts.get("term", 0)), default={})
 
 
 _REASONS = {"redirect": "knows no leader", "retry": "does not know the outcome", "PARTITION_MINORITY": "is cut off from the majority"}
