@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from hashlib import sha256
 from math import inf
+from mmap import mmap
 from pathlib import Path
 from typing import NamedTuple
 
@@ -129,7 +130,8 @@ class Suspicions:
         self._last_turns: TimeLimit | None = None
         self._turn: TimeLimit | None = None
         """The limit of the current confirmation."""
-        self._was_told = False
+        self._was_told = mmap(-1, 1)
+        """A flag that forked workers share."""
         self.open: dict[int, Suspect] = {}
         """The suspects that wait for another turn, by number."""
         self.show_progress: Callable[[], None] = lambda: None
@@ -210,8 +212,8 @@ class Suspicions:
         self.show_progress()
         if self._current is None or self._turn is None:
             return False
-        if not self._was_told and self._turn.wall_seconds >= QUIET:
-            self._was_told = True
+        if not self._was_told[0] and self._turn.wall_seconds >= QUIET:
+            self._was_told[0] = True
             self._tell(clean(f"Confirming suspected failures of {self._current.check}, which takes longer.  See {self._folder}", 1500))
         return self._turn.is_reached()
 

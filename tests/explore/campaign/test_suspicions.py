@@ -1,10 +1,12 @@
 """A search that ends while it confirms a violation never passes in silence, and a cleared suspicion leaves nothing."""
 
 import json
+import multiprocessing
 import os
 import signal
 import subprocess
 import sys
+import time
 from contextlib import suppress
 from pathlib import Path
 from types import SimpleNamespace
@@ -15,7 +17,7 @@ from hypothesis import Phase, settings
 from hypothesis.stateful import invariant
 from msgspec.structs import replace
 
-from killpoint import Schedule, machine
+from killpoint import Scenario, Schedule, machine
 from killpoint.cli import explore as command
 from killpoint.cli import main
 from killpoint.cli.arguments import INTERRUPTED
@@ -26,7 +28,7 @@ from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.explore.support.time_limits import TimeLimit
 from killpoint.properties._support.interruption import check_watcher
 from killpoint.sim.base.doubts import Doubt, Severity
-from killpoint.sim.recovery import availability, hangs, paces
+from killpoint.sim.recovery import Suspicion, availability, hangs, paces
 from killpoint.sim.session import run
 from killpoint.sim.session.recovery_phase import RecoveryPhase
 from killpoint.sim.workload.storms import StormError
@@ -149,7 +151,7 @@ def test_a_search_with_a_count_defers_a_few_suspects_and_then_confirms_one(monke
 
 
 @pytest.mark.parametrize("has_rules", [False, True])
-def test_a_timed_machine_confirms_its_first_suspect_once_a_second_waits(monkeypatch, has_rules):
+def test_a_timed_machine_confirms_its_first_suspect_at_once(monkeypatch, has_rules):
     monkeypatch.setattr(suspicions, "FIRST_TURN", 0.0)
     monkeypatch.setattr(config, "_count", lambda *_arguments, **_keywords: None)
     turns, watch = [], Suspicions.watch
@@ -157,7 +159,29 @@ def test_a_timed_machine_confirms_its_first_suspect_once_a_second_waits(monkeypa
     with pytest.raises(AssertionError, match="NoHang"):
         run_test(make_machine("Dead", has_rules=has_rules), jobs=1)
     assert turns.count(0) > 1
-    assert max(turns) < config.PROFILES["default"] / 2  # the search has not run to its end first
+    assert max(turns) <= 1  # the first run of a machine with rules has no fault
+
+
+def test_forked_workers_announce_their_suspects_once_in_all(monkeypatch, tmp_path):
+    monkeypatch.setattr(suspicions, "QUIET", 0.0)
+    log = tmp_path / "told"
+
+    def tell(line):
+        with log.open("a") as file:
+            print(line, file=file)
+
+    keeper = Suspicions(Scenario, "it", tmp_path, "seed 1", tell, limit=TimeLimit(60.0))
+
+    def confirm(number):
+        with keeper.watch(number):
+            keeper.note(Suspicion("NoHang", "no answer", Schedule("it", 1)))
+            keeper.is_overdue()
+
+    worker = multiprocessing.get_context("fork").Process(target=confirm, args=(0,))
+    worker.start()
+    worker.join()
+    confirm(1)
+    assert (worker.exitcode, log.read_text().count("Confirming")) == (0, 1)
 
 
 def test_a_paused_limit_gives_back_its_time(monkeypatch):
@@ -201,7 +225,7 @@ def test_a_confirmation_that_uses_up_its_last_turn_fails_a_machine(monkeypatch, 
 @pytest.mark.parametrize("jobs", [1, 2])
 def test_a_suspect_that_gets_no_last_turn_is_a_warning(monkeypatch, jobs):
     monkeypatch.setattr(search_state, "run_deferred", lambda *_arguments: None)
-    monkeypatch.setattr(batches, "_MOST_WAITING", 3)
+    monkeypatch.setattr(batches.BatchSearch, "is_confirmation_due", lambda _search: False)
     with pytest.raises(AssertionError, match=r"warning \[suspected\]: The time limit .* 1 other schedule too"):
         run_test(machine(systems.Dead), jobs=jobs, strict=True)
 
@@ -329,8 +353,9 @@ def test_ctrl_c_keeps_the_suspects_of_several_jobs(entry):
     environment = os.environ | {"PYTHONPATH": str(Path(systems.__file__).parent)}
     arguments = [sys.executable, "-m", *COMMANDS[entry]]
     with subprocess.Popen(arguments, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, env=environment) as search:
-        announcements = (line for line in search.stdout if "Confirming suspected failures" in line)
-        next(announcements), next(announcements)
+        next(line for line in search.stdout if "Confirming suspected failures" in line)
+        while len(list_files()) < 2 and search.poll() is None:
+            time.sleep(0.05)
         search.send_signal(signal.SIGINT)
         output = " ".join(search.stdout.read().split())
     assert "unknown [suspected]: " in output
