@@ -181,7 +181,9 @@ def test_every_method_that_hypothesis_would_call_is_called_also_from_a_mixin(nam
 
 
 @pytest.mark.slow
-def test_an_invariant_of_a_subclass_is_checked_after_every_action_and_its_failure_is_shrunk_and_replayed():
+def test_an_invariant_of_a_subclass_is_checked_after_every_action_and_its_failure_is_shrunk_and_replayed(monkeypatch):
+    monkeypatch.setattr(Correct, "waive", ["passes-unchanged"])  # the fix is no edit of a file
+
     class NeverCut(machine(Correct)):
         fixed = False
 
