@@ -341,8 +341,7 @@ def shrink_and_save(
             if original is not None and not stop():
                 doubt = describe_slippage(unshrunk, shrunk.record, shrunk.deleted_to, scenario)
                 if doubt:
-                    warning = _describe_other_bug(unshrunk, original, doubt)
-                    report = msgspec.structs.replace(report, warnings=(*report.warnings, *warning))
+                    report = _warn_of_other_bug(report, unshrunk, original, doubt)
         begin("confirming the failure in a fresh process")
         confirmation = wait_for_confirmation()
     finding = Finding(shrunk, path, seconds, confirmation, report, original, not limit.seconds, attempt.problem, cap_note)
@@ -396,11 +395,13 @@ def _fix_hash_seed(finding: Finding, scenario: type[Scenario], name: str, notes:
     return msgspec.structs.replace(finding, shrunk=shrunk, path=path, confirmation=confirmation, explanation=report)
 
 
-def _describe_other_bug(first: Record, path: Path, doubt: str) -> list[str]:
-    """Return the warning that shrinking may have ended at another bug, with the command that replays the first one."""
+def _warn_of_other_bug(report: FailureReport, first: Record, path: Path, doubt: str) -> FailureReport:
+    """Return the report with the warning that shrinking may have ended at another bug, and the command that replays the first one."""
     assert first.failure is not None
-    return [
+    command = f"    killpoint replay {shlex.quote(str(path))}"
+    warning = (
         f"This may be another bug than the one that was found, because {clean(doubt, _DOUBT_WIDTH)}.  The first failure is kept:",
         f"    {clean(first.failure.name, _NAME_WIDTH)}: {clean(first.failure.reason, _REASON_WIDTH)}",
-        f"    killpoint replay {shlex.quote(str(path))}",
-    ]
+        command,
+    )
+    return msgspec.structs.replace(report, warnings=(*report.warnings, *warning), commands=(*report.commands, command))
