@@ -7,7 +7,8 @@ PROGRAM is built from `porcupine_judge/main.go`, which has the instructions.  It
 the export is tested too.  The exit code is 1 if a verdict differs.
 
 The first form times some of the histories of `checkers.py`.  Seconds are the CPU time of the check alone, and megabytes are the peak
-of the whole process.  Porcupine runs on one core, and is stopped at 12 GB or after the limit, in seconds of wall time.
+of the whole process.  Porcupine runs on one core, and is stopped at 12 GB or after the limit, in CPU seconds.  The ratio is
+Porcupine's time divided by Killpoint's.  It is a lower bound if Porcupine was stopped, and 0 if Killpoint reached no verdict.
 
 The second form compares verdicts on random histories of 30 operations, with failures, timeouts and some wrong responses.
 """
@@ -17,6 +18,7 @@ from __future__ import annotations
 import heapq
 import os
 import random
+import statistics
 import subprocess
 import sys
 import tempfile
@@ -78,10 +80,15 @@ def _argument(one: Operation, store: bool, begins: bool) -> Value:
     return argument
 
 
+def _format_time(verdict: str, seconds: float) -> str:
+    return f"unknown, {seconds:.0f}" if verdict == "unknown" else f"{seconds:.3g}"
+
+
 def compare_speed(program: str, names: Sequence[str], limit: int) -> int:
     """Print the table of timings, and return the number of differing verdicts."""
-    table = Table("history", "Porcupine s", "its MB", "killpoint s", "times")
-    different = 0
+    table = Table("history", "Porcupine s", "its MB", "Killpoint s", "ratio")
+    ratios = []
+    different = stopped = 0
     for name in names:
         case = checkers.CASES[name]
         ours = checkers.measure(name, case.size, fast=False)
@@ -93,12 +100,16 @@ def compare_speed(program: str, names: Sequence[str], limit: int) -> int:
             table.add_row(name, "out of memory", "", f"{ours.seconds:.3g}", "")
             continue
         verdict, seconds, megabytes = theirs[0]
-        told, times = f"{seconds:.3g}", f"{seconds / ours.seconds:,.1f}"
-        if verdict in ("valid", "invalid"):
-            different += verdict != ours.status
-        else:
-            told, times = f"{verdict}, {seconds:.0f}", f"over {times}"
-        table.add_row(name, told, f"{megabytes:,.0f}", f"{ours.seconds:.3g}", times)
+        stopped += verdict == "unknown"
+        different += {verdict, ours.status} == {"valid", "invalid"}
+        ratio = 0.0 if ours.status == "unknown" else seconds / ours.seconds
+        ratios.append(ratio)
+        bound = "over " if ratio and verdict == "unknown" else ""
+        cells = _format_time(verdict, seconds), f"{megabytes:,.0f}", _format_time(ours.status, ours.seconds)
+        table.add_row(name, *cells, f"{bound}{ratio:,.1f}")
+    if ratios:
+        print(f"\nhistories: {len(ratios)}, Porcupine stopped: {stopped}, verdicts that differ: {different}")
+        print(f"smallest ratio: {min(ratios):,.1f}, median: {statistics.median(ratios):,.1f}")
     return different
 
 

@@ -1,6 +1,7 @@
 // Judges histories with Porcupine: `judge SECONDS FILE ...`, files as `killpoint convert --to porcupine` writes them.
 //
 // Prints a line for each: Ok, Illegal or Unknown, the CPU seconds of the check alone, and the peak of the process in megabytes.
+// A check is Unknown after SECONDS of CPU time. It needs Porcupine 1.3 and Go 1.19, or later.
 //
 //	cd benchmarks/histories/porcupine_judge && go mod init judge && go get github.com/anishathalye/porcupine && go build -o judge .
 package main
@@ -8,9 +9,11 @@ package main
 import (
 	"bufio"
 	"fmt"
+	"hash/maphash"
 	"os"
 	"regexp"
 	"strconv"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -33,7 +36,14 @@ var (
 	store    = regexp.MustCompile(`^\{:process (\d+), :type :(\w+), :f :(\w+), :key "(.*?)", :value (?:"(.*)"|nil)\}$`)
 )
 
+var seed = maphash.MakeSeed()
+
+func hash(state interface{}) uint64 {
+	return maphash.String(seed, state.(string))
+}
+
 var registers = porcupine.Model{
+	Hash: hash,
 	Init: func() interface{} { return "nil" },
 	Step: func(state, input, output interface{}) (bool, interface{}) {
 		held, asked, told := state.(string), input.(call), output.(answer)
@@ -68,6 +78,7 @@ var stores = porcupine.Model{
 		}
 		return parts
 	},
+	Hash: hash,
 	Init: func() interface{} { return "" },
 	Step: func(state, input, output interface{}) (bool, interface{}) {
 		held, asked, told := state.(string), input.(call), output.(answer)
@@ -133,6 +144,33 @@ func spent() (float64, int64) {
 	return float64(usage.Utime.Sec+usage.Stime.Sec) + float64(micro)/1e6, usage.Maxrss
 }
 
+// Porcupine's own timeout counts wall time, so a busy machine would shorten its search.
+func check(model porcupine.Model, events []porcupine.Event, deadline float64) porcupine.CheckResult {
+	var expired atomic.Bool
+	step := model.Step
+	model.Step = func(state, input, output interface{}) (bool, interface{}) {
+		if expired.Load() {
+			return false, state
+		}
+		return step(state, input, output)
+	}
+	result := make(chan porcupine.CheckResult, 1)
+	go func() { result <- porcupine.CheckEventsTimeout(model, events, 0) }()
+	ticker := time.NewTicker(100 * time.Millisecond)
+	defer ticker.Stop()
+	for {
+		select {
+		case verdict := <-result:
+			return verdict
+		case <-ticker.C:
+			if now, _ := spent(); now >= deadline {
+				expired.Store(true)
+				return porcupine.Unknown
+			}
+		}
+	}
+}
+
 func fail(err error) {
 	fmt.Fprintln(os.Stderr, err)
 	os.Exit(3)
@@ -149,7 +187,7 @@ func main() {
 	for _, path := range os.Args[2:] {
 		events, model := read(path)
 		before, _ := spent()
-		verdict := porcupine.CheckEventsTimeout(model, events, time.Duration(seconds*1e9))
+		verdict := check(model, events, before+seconds)
 		after, peak := spent()
 		fmt.Printf("%s %.6f %d\n", verdict, after-before, peak/1024)
 	}
