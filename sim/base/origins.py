@@ -80,6 +80,9 @@ def _find_start() -> str:
     return "/"
 
 
+_PROMPTS = ("<stdin", "<python-input-", "<ipython-input-")
+"""The starts of the file names of code that was typed at a prompt.  A Jupyter kernel gives each cell a path instead."""
+
 _FIXED_FOLDERS = dict(_list_fixed_folders())
 _STANDARD = str(Path(os.__file__).parent)
 _START = _find_start()
@@ -114,6 +117,8 @@ def cache_per_project(function: Callable[[str], _Result]) -> Callable[[str], _Re
 @cache_per_project
 def find_origin(filename: str) -> Origin:
     """Return the identity of a file, without reading the disk.  The innermost known folder around it decides."""
+    if filename.startswith(_PROMPTS):
+        return Origin(Owner.USER, filename, "")
     if filename.startswith("<"):
         return Origin(Owner.PYTHON, filename, "")
     if filename.rpartition("/")[2] == "_killpoint_pytest.py":

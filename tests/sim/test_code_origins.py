@@ -125,6 +125,25 @@ def test_noise_preempts_the_project_alike_in_every_place(tmp_path, monkeypatch):
     assert others == [first] * len(others)
 
 
+@pytest.mark.parametrize(
+    ("file", "is_preempted"), [("<stdin>", True), ("<python-input-3>", True), ("<ipython-input-1-64c440f7e1d3>", True), ("<string>", False)]
+)
+def test_code_from_a_prompt_is_preempted_and_generated_code_is_not(file, is_preempted):
+    names = {}
+    exec(compile(BANK, file, "exec"), names)  # noqa: S102
+    account = names["Account"]()
+
+    def main(host):
+        for _ in range(2):
+            threading.Thread(target=account.deposit).start()
+
+    scenario = type("Deposits", (Scenario,), {"hosts": {"a": main}})
+    with closing(Session(scenario, judge=False, keep_noise=True, noise=Noise(tasks=1.0))) as session:
+        session.advance_to(1.0)
+        files = {each.file for each in session.world.noise.kept if isinstance(each, PreemptNoise)}
+    assert (file in files) == is_preempted
+
+
 @pytest.mark.parametrize("place", PLACES[:2])
 @pytest.mark.parametrize("file", ["bank.py", "site-packages/shop/bank.py"])
 def test_a_saved_preemption_applies_in_every_place(file, place, tmp_path, monkeypatch):
