@@ -11,6 +11,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from itertools import dropwhile, islice, takewhile
+from wsgiref.simple_server import make_server
 
 import pytest
 import trio
@@ -605,3 +606,40 @@ def test_a_secret_at_the_start_of_a_string_in_a_message_is_masked():
     rows = repr(explain(with_host(issuing)).story.requests)
     assert "token=***" in rows
     assert "Kd93nfGG07" not in rows
+
+
+def test_the_work_for_a_recovery_probe_is_no_part_of_the_last_unanswered_request():
+    async def stuck(host):
+        async def handle(message):
+            await trio.sleep_forever()
+
+        async with trio.open_nursery() as nursery:
+            message = await host.receive()
+            message.reply(None)
+            while True:
+                nursery.start_soon(handle, await host.receive())
+
+    rows = play(with_host(stuck)).ask("trace", "read")
+    assert [(row["time"], row["count"]) for row in rows if "handle(" in row["step"]] == [(pytest.approx(0.501), 1)]
+
+
+def test_a_tree_has_the_functions_of_an_http_client_only_if_they_lead_to_a_request():
+    def web(host):
+        def answer(environ, respond):
+            respond("200 OK", [])
+            return [b"null"]
+
+        make_server("", 80, answer).serve_forever()
+
+    class Web(Scenario):
+        hosts = dict.fromkeys(["db"], web)
+
+        @operation()
+        def read(self, client):
+            return client.http.get("http://db/").json()
+
+    rows = play(Web, Call(0.5, "c2", "read", {})).ask("trace", "read")
+    above = list(takewhile(lambda row: row["kind"] != "request", rows))
+    indents = [len(row["step"]) - len(row["step"].lstrip()) for row in above]
+    assert indents == sorted(set(indents))  # each row is the only child of the one before it
+    assert any("answer(" in row["step"] for row in rows)

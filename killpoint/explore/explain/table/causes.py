@@ -286,7 +286,8 @@ class Causes:
         return self._await_result(self._on_message, frame)
 
     def _on_message(self, _frame: FrameType, message: Delivery) -> None:
-        self._take(self._table.messages.get(message.index))
+        # The messages of the recovery probes are not traced, and are no part of the request before them.
+        self._take(self._table.messages.get(message.index) or self._find_start(message.to))
 
     def _on_read(self, frame: FrameType, data: bytes | None) -> None:
         connection, is_peek = self._read(frame, "self", "peek")

@@ -221,7 +221,9 @@ class Formatter:
             if isinstance(child, Span) and child.kind == "request" and most is not None:
                 blocks.append(self._list_cause(child, most, depth + 1))
             elif isinstance(child, Part):
-                blocks.append([self._describe_step(child), *_indent(self._list_steps(child, shown, most, depth + 1))])
+                below = self._list_steps(child, shown, most, depth + 1)
+                if below or not _is_routine(child):
+                    blocks.append([self._describe_step(child), *_indent(below)])
             else:
                 blocks.append([self._describe_step(child)])
         return self._join_equal(blocks)
@@ -235,6 +237,11 @@ class Formatter:
             if first is not block:
                 first[0].count += 1
         return [row for block in firsts.values() for row in block]
+
+
+def _is_routine(part: Part) -> bool:
+    """Return True for a function that is not a subject, such as one of an HTTP client, if it has returned."""
+    return not part.is_subject and part.seen.ended is not None and not part.seen.raised
 
 
 def _indent(rows: list[TraceRow], levels: int = 1) -> list[TraceRow]:
