@@ -21,8 +21,9 @@ from killpoint import Scenario, faults, operation, unique
 from killpoint.explore.crashes.script import load_script
 from killpoint.explore.explain.failure import explain_failure
 from killpoint.explore.explain.story import facts
-from killpoint.properties import Agreement, Available, KeyValue, Linearizable, NoDuplicates
+from killpoint.properties import Agreement, Available, Converges, KeyValue, Linearizable, NoDuplicates
 from killpoint.report.failures.eliding import elide
+from killpoint.sim.faults import Restart, Split
 from killpoint.sim.schedule import Boundary, Call, Inject, Schedule
 from killpoint.sim.session import run
 
@@ -242,6 +243,44 @@ def test_a_twin_that_the_failure_does_not_need_is_not_mentioned():
 def test_a_needed_fault_outside_the_mix_is_named(mix, is_undeclared):
     text = report(with_host(cache, faults=mix), PUT, Inject(1.0, faults.Kill("db", duration=0.1)), GET)
     assert ("needs the fault kill, which the scenario's `faults` does not declare" in text) == is_undeclared
+
+
+def test_the_restart_of_a_script_is_not_an_undeclared_fault():
+    restarted = Inject(1.0, faults.Kill("db")), Inject(1.1, Restart("db"))
+    text = report(with_host(cache, faults=faults.kills()), PUT, *restarted, GET)
+    assert "<- wrong" in text
+    assert "does not declare" not in text
+
+
+async def mirror(host):
+    host.observe(value=None)
+    while True:
+        message = await host.receive()
+        host.observe(value=message.body[1])
+        if message.sender == "c1":
+            for peer in host.peers:
+                host.send(peer, message.body)
+            message.reply(None)
+
+
+class Mirrors(Table):
+    hosts = dict.fromkeys(["db", "left", "right"], mirror)
+    properties = (Converges("value"),)
+
+
+SPLIT = Inject(0.05, Split(hosts=("db", "right"), duration=0.5))
+
+
+@pytest.mark.parametrize(("mix", "is_undeclared"), [(faults.kills(), True), (faults.partitions(), False)])
+def test_the_split_of_a_script_counts_as_a_partition(mix, is_undeclared):
+    assert ("does not declare" in report(type("Planted", (Mirrors,), {"faults": mix}), SPLIT, PUT)) == is_undeclared
+
+
+def test_the_last_host_to_report_is_not_blamed_for_a_divergence():
+    text = report(Mirrors, SPLIT, PUT)
+    assert "left against db, right" in text
+    assert "<- wrong" not in text
+    assert "Converges(value) does not hold  <- fails" in text
 
 
 def step():

@@ -331,6 +331,7 @@ def test_a_fault_that_never_ends_is_shown_without_its_duration():
         (Kill("n1"), Boundary("n1", "send"), "kill n1 just before it sends"),
         (Kill("n1"), Boundary("n2", "deliver", 2), "kill n1 just before n2 receives its 2nd message since 0.500 s"),
         (Kill("n1"), Boundary("n1", "disk:fsync", 3), "kill n1 just before n1's 3rd fsync since 0.500 s"),
+        (Kill("n1"), Boundary("n1", "disk:unsynced"), "kill n1 just before n1's next disk operation with unsynced data"),
     ],
 )
 def test_a_fault_says_what_it_affects_and_from_when_it_counts(fault, boundary, words):

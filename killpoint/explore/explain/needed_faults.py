@@ -7,8 +7,8 @@ from collections.abc import Iterator, Sequence
 from ...properties._support.phrases import join_with_and
 from ...report.formatting import clean
 from ...sim.base.run_options import FULL
-from ...sim.fault import AT_ONCE
-from ...sim.faults import DiskRollback, Kill, Twin
+from ...sim.fault import AT_ONCE, Fault
+from ...sim.faults import DiskRollback, Heal, Kill, NoticeTheft, Partition, Restart, Resume, Split, Twin
 from ...sim.record import Record, Strike
 from ...sim.rerun import Observer
 from ...sim.scenario import Scenario
@@ -44,9 +44,17 @@ def _list_unusual_faults(record: Record, scenario: type[Scenario]) -> Iterator[t
             yield strikes, f"a duplicate of {hosts}: the run passes without it"
         elif isinstance(action.fault, DiskRollback):
             yield strikes, f"an old disk on {hosts}: the run passes with a plain restart"
-        # A scenario without a mix gets its faults from a script, whose author has chosen them.
-        elif fault_mix(scenario, schedule.mutant) and not find_contract(scenario, schedule.mutant).declares(action.fault):
+        elif _is_undeclared(action.fault, scenario, schedule.mutant):
             yield strikes, f"the fault {kind}, which the scenario's `faults` does not declare"
+
+
+def _is_undeclared(fault: Fault, scenario: type[Scenario], mutant: str | None) -> bool:
+    """Return True if a fault is outside the scenario's mix.  Without a mix, the faults come from a script, whose author has chosen them."""
+    if isinstance(fault, Heal | NoticeTheft | Restart | Resume):  # these only end another fault
+        return False
+    if isinstance(fault, Split):
+        fault = Partition(target=fault.hosts[0])
+    return bool(fault_mix(scenario, mutant)) and not find_contract(scenario, mutant).declares(fault)
 
 
 def _remove_faults(record: Record, strikes: Sequence[Strike]) -> Schedule:

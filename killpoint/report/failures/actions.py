@@ -60,10 +60,15 @@ def add_actions(record: Record, story: Story, limit: RowLimit = "auto") -> Story
 
 
 def blames_event(record: Record) -> bool:
-    """Return True if the evidence ends with a call or an event that is wrong.  An invariant may not even have read the last observation."""
+    """Return True if the evidence ends with a call or an event that is wrong.
+
+    An invariant may not even have read the last observation.  If the final state is wrong, the last host to report may be right.
+    """
     evidence = record.failure.evidence if record.failure else None
     if evidence is None or evidence.operations:
         return evidence is not None
+    if record.may_be_late:
+        return False
     return bool(evidence.events) and not any(row.kind == "check" for row in evidence.rows)
 
 
