@@ -9,6 +9,7 @@ from contextlib import closing
 import pytest
 
 from killpoint import Scenario
+from killpoint.explore.catalog import reference_to
 from killpoint.sim.base.frames import is_program
 from killpoint.sim.base.origins import Owner, enter_project, find_origin
 from killpoint.sim.schedule import Noise, PreemptNoise
@@ -130,7 +131,7 @@ def test_noise_preempts_the_project_alike_in_every_place(tmp_path, monkeypatch):
 )
 def test_code_from_a_prompt_is_preempted_and_generated_code_is_not(file, is_preempted):
     names = {}
-    exec(compile(BANK, file, "exec"), names)  # noqa: S102
+    exec(compile(BANK, file, "exec"), names)
     account = names["Account"]()
 
     def main(host):
@@ -150,3 +151,12 @@ def test_a_saved_preemption_applies_in_every_place(file, place, tmp_path, monkey
     saved = PreemptNoise("a", 0, 0.0, file, 6, 0, 0.01, thread=0, call=1)
     assert run_deposits(tmp_path, monkeypatch, place, overrides=[saved])[0] == 1
     assert run_deposits(tmp_path, monkeypatch, place, {"preempt_exclude": ["shop"]}, overrides=[saved]) == (2, [])
+
+
+def test_a_scenario_from_standard_input_has_no_file_to_digest(monkeypatch):
+    module = type(sys)("piped")
+    monkeypatch.setitem(sys.modules, "piped", module)
+    scenario = type("Piped", (Scenario,), {"hosts": {"a": lambda host: None}, "__module__": "piped"})
+    at_a_prompt = scenario.code_digest(), reference_to(scenario)
+    module.__file__ = "<stdin>"
+    assert (scenario.code_digest(), reference_to(scenario)) == at_a_prompt
