@@ -14,6 +14,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from killpoint.properties.rendering import render
+from killpoint.properties.values.snapshots import FrozenSet
 
 SIGNATURE = sha512(b"ballot").digest()
 START = SIGNATURE[:4].hex() + "..."
@@ -107,3 +108,7 @@ def test_a_list_may_contain_itself():
 def test_a_key_is_masked_before_it_is_shortened():
     key = sha512(b"only this test's key").digest()
     assert key[:4].hex() not in render({"private_key": key})
+
+
+def test_an_empty_set_does_not_look_like_a_dict():
+    assert render((FrozenSet(), set(), frozenset())) == "(set(), set(), frozenset())"
