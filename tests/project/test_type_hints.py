@@ -15,11 +15,19 @@ DEFERRED = {
     "HistoryGraph": "networkx:MultiDiGraph",
     "Difference": "killpoint.debugging.diff:Difference",
     "Picture": "killpoint.visualize:Picture",
+    "Explanation": "killpoint.run.views:Explanation",
+    "Timeline": "killpoint.run.views:Timeline",
+    "GraphCheck": "killpoint.properties.graph_check:GraphCheck",
+    "RaceReport": "killpoint.report.failures.races:RaceReport",
+    "StatementReport": "killpoint.report.failures.statements:StatementReport",
     "World": "killpoint.sim.world:World",
     "FaultWorld": "killpoint.sim.fault_world:FaultWorld",
     "MachineT": "killpoint.sim.fault_world:MachineT",
 }
-"""The names that only type checkers import: from optional or slow libraries, and from modules that import the annotated one.  Add none."""
+"""The names that only type checkers import.  Add none.
+
+They come from optional or slow libraries, from the views that `load` does not need, and from modules that import the annotated one.
+"""
 
 
 class _AnyClass:
