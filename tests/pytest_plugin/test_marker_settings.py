@@ -65,7 +65,7 @@ def test_a_setting_is_honoured_or_refused_with_its_place(pytester, monkeypatch):
     result.stdout.fnmatch_lines(
         [
             "*did you mean 'no-faults'*",
-            "*waive is a list of codes*",
+            "*`waive` is a list of codes*",
             "*To use `seed`, pass*",
             "*To use `tolerates`, set it in the body of a Scenario*",
             "PASSED *test_tolerated",

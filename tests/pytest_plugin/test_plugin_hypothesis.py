@@ -85,7 +85,7 @@ def test_a_schedule_whose_faults_are_no_longer_injected_is_reported(project):
     systems.write_text(systems.read_text().replace("before-store", "renamed"))
     write_test(project, "TestKept = machine(Correct, examples=1).TestCase")
     result = project.runpytest_subprocess("-q")
-    result.stdout.fnmatch_lines(["warning ?stale-schedule?: *TestKept*kept.json: *no longer tests anything*scenario*"])
+    result.stdout.fnmatch_lines(["*unknown ?stale-schedule?: *kept.json: *no longer tests anything*scenario*"])
     project.runpytest_subprocess("--killpoint-replay=tests/schedules/kept.json").assert_outcomes(skipped=1)
 
 

@@ -281,6 +281,7 @@ class Repeating(Scenario):
     hosts = {"db": apply_every_request}  # noqa: RUF012
     faults = faults.pauses()
     properties = (Linearizable(Register()),)
+    waive = ("fault-over-budget:pause",)  # the only host is never paused within the budget
 
     @operation(value=unique)
     async def write(self, client, value):

@@ -340,7 +340,14 @@ def test_a_marked_test_keeps_its_failure_during_the_control_runs():
     assert f"--killpoint-replay={file}" in result.stdout
 
 
-MACHINE = "from killpoint import machine\nfrom suspected_systems import Costly\n\nTestCostly = machine(Costly).TestCase\n"
+MACHINE = """
+from killpoint import machine
+from killpoint.testing.machines.search.batches import BatchSearch
+from suspected_systems import Costly
+
+BatchSearch.is_confirmation_due = lambda _search: False  # or the first suspect would be decided before a second one exists
+TestCostly = machine(Costly).TestCase
+"""
 EXPLORE = ("killpoint", "explore", f"{systems.__file__}:Costly", "--jobs=2")
 COMMANDS = {"workers": EXPLORE, "campaign": (*EXPLORE, "--results=results.db"), "pytest": ("pytest", "--killpoint-jobs=2")}
 

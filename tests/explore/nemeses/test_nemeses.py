@@ -43,7 +43,7 @@ def test_every_built_in_nemesis_is_used_by_default_for_some_scenario_unless_it_i
     on_request |= {"pause-race", "chains", "held-messages", "stop-writing", "read-again"}
     for_apps = {"first-start"}  # see tests/sim/processes/test_first_start.py
     for_transactions = {"transaction-races"}  # see tests/explore/test_transactions.py
-    for_others = {"contested-elections", "forks"}  # see test_contested_rounds.py and test_forks.py
+    for_others = {"forks"}  # see test_forks.py
     assert set(used) == set(available()) - on_request - for_apps - for_transactions - for_others
     assert {name.replace("-", "_") for name in available()} <= set(nemeses.__all__)
 
