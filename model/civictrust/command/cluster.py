@@ -58,7 +58,7 @@ class Client:
         A running node may be about to rejoin.  It is skipped only if it was removed or not yet added, and never with `keep_running`.
         """
         answers = self.request_from_each(("status",))
-        # The ledger also knows the changes whose reply was lost, and those of other operators.
+        # The ledger also knows the changes whose reply was lost, and the changes by other operators.
         changes = {**self.cluster.member_changes, **dict(_find_leader_status(answers).get("choices", ()))}
         removed = [name for name, member in changes.items() if not member]
         members = find_members(answers) or [name for name in answers if name not in removed]
