@@ -1,4 +1,4 @@
-"""Describe the threads and tasks that a marked test leaves unfinished.  The rest of their code is not judged, so it checks nothing."""
+"""Describe the threads and tasks that a marked test leaves unfinished.  The rest of their code may never run."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """Let the threads that outlive a marked test finish, as they would while pytest runs the next test.
 
-A thread that was told to stop may still have to sign off, for example from a registry that later tests wait for.  Their failed assertions,
-and the exceptions of those that are not daemons, still fail the run.
+A thread that was told to stop may still have to sign off, for example from a registry that later tests wait for.  An exception that
+ends such a thread still fails the run.
 
 The time that they get is a guess.  A search undoes their changes if a later run fails by them.
 """

@@ -31,10 +31,11 @@ def run_thread(machine: Machine, public: threading.Thread, run: Callable[[], obj
         if machine.handle is not handle or watchdog.has_interrupted(world):
             raise
         if world.errors.is_closed and not isinstance(error, KeyboardInterrupt):
-            # Python would have ended a daemon at its exit, and the test's fixtures have closed the connections of all threads.
-            if is_among(error, world.errors.tolerated) or (public.daemon and not isinstance(error, AssertionError)):
+            if is_among(error, world.errors.tolerated):
                 return
             world.errors.reopen()
+            remedy = f'Join it, or give the marker `tolerated_errors=["{type(error).__name__}"]`.'
+            error.add_note(f"This thread has outlived its test.  {remedy}")
         if world.config.threads_must_return:
             raise
         if REFUSAL_MARK in vars(error) or not is_among(error, world.errors.tolerated):

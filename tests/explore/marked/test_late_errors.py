@@ -9,7 +9,7 @@ LATE = """
 import threading, time
 import pytest
 
-@pytest.mark.killpoint(examples=3)
+@pytest.mark.killpoint(examples=3, {settings})
 def test_it():
     def work():
         time.sleep(0.1)
@@ -54,15 +54,19 @@ def test_state():
 """
 
 
-@pytest.mark.parametrize(
-    ("error", "daemon", "fails"),
-    [("AssertionError", False, True), ("AssertionError", True, True), ("KeyError", False, True), ("KeyError", True, False)],
-)
-def test_the_exception_of_a_thread_that_was_not_joined_fails(pytester, error, daemon, fails):
-    pytester.makepyfile(LATE.format(error=error, daemon=daemon))
+@pytest.mark.parametrize("error", ["AssertionError", "KeyError"])
+@pytest.mark.parametrize("daemon", [False, True])
+def test_the_exception_of_a_thread_that_was_not_joined_fails(pytester, error, daemon):
+    pytester.makepyfile(LATE.format(error=error, daemon=daemon, settings=""))
     result = pytester.runpytest_subprocess()
-    result.assert_outcomes(failed=int(fails), passed=int(not fails))
-    assert ("planted" in result.stdout.str()) == fails
+    result.assert_outcomes(failed=1)
+    assert "planted" in result.stdout.str()
+    assert f'`tolerated_errors=["{error}"]`' in result.stdout.str()
+
+
+def test_a_late_thread_may_end_with_a_tolerated_exception(pytester):
+    pytester.makepyfile(LATE.format(error="KeyError", daemon=True, settings='tolerated_errors=["KeyError"]'))
+    pytester.runpytest_subprocess().assert_outcomes(passed=1)
 
 
 @pytest.mark.parametrize("handler", ["translate(error)", "if isinstance(error, TimeoutError): raise RuntimeError('slow')"])
