@@ -8,6 +8,7 @@
 - `hangs` is the check `NoHang`.  It fills a `table` with the answers to `rounds` of `probes` at one of the `paces`, and makes a
   `comparison` with the table of a `control` run without faults.  `case` has the facts that its steps share, and `findings` their words.
 - `slow_calls` tests the excuses of the control run, `repairs` a recovery that the probes may have caused, and `unreadable_keys` lost keys.
+- `selections` chooses the operations to probe without another write, which may have ended their stall.
 - `retries` repeats interrupted calls with their own `unique` values.
 - `dead_threads` warns of a background thread that a fault has ended for good.
 - `experiment` judges a stall after too many crashes, by the reruns that `spacing` plays.

@@ -25,7 +25,6 @@ from typing import NamedTuple
 from ...properties.history import FAIL, Value
 from ...properties.verdict import Verdict
 from ..base.marks import HELD, Mark, skip
-from ..scenario import Effect
 from ..workload.awaited import Awaited
 from . import paces
 from .caller import Caller, Probe, Result
@@ -55,6 +54,7 @@ from .read_back import list_unreadable
 from .repairs import check_burst, check_late, check_traffic
 from .retries import check_retries
 from .rounds import Round
+from .selections import list_selections
 from .slow_calls import check_slowly, list_revived
 from .symptoms import Symptoms
 from .table import NO_ANSWERS, Pace, Step, Table, probe
@@ -373,11 +373,9 @@ def _check_unanswered(case: Case, comparison: Comparison) -> Outcome:
 
 
 def _check_alone(case: Case, comparison: Comparison) -> Outcome:
-    """Probe each operation alone that was answered only after the probe of another write.  Production may never make that write."""
-    operations = case.caller.operations
-    reads = [name for name, spec in operations.items() if spec.effect is Effect.READ]
-    for name in _list_helped(comparison.faulty, reads):
-        alone = replace(case, rounds=case.rounds.select([name, *reads]))
+    """Probe operations without the writes whose probes may have ended their stall.  Production may never make those writes."""
+    for names, cause in list_selections(case, comparison.faulty):
+        alone = replace(case, rounds=case.rounds.select(names))
         stall = _call_rounds_again(alone, may_stop_early=False)
         comparison = alone.compare(stall.table)
         # A failed call is not a stall here, because `release` may be the only way to let `acquire` succeed.
@@ -385,29 +383,9 @@ def _check_alone(case: Case, comparison: Comparison) -> Outcome:
             continue
         comparison, _, is_compared = _seek_excuses(alone, comparison)
         if any(not result.is_answered for result in comparison.list_unexcused(stall.table.last)) and not comparison.has_whole_round:
-            cause = f"only a call of another operation ends this stall, so {name} was probed alone"
             signs = stall.signs._replace(lines=[cause, *stall.signs.lines])
             return _judge_stall(alone, stall._replace(signs=signs), comparison, is_compared=is_compared)
     return HELD
-
-
-def _list_helped(table: Table, reads: Sequence[str]) -> list[str]:
-    """Return the operations with a call that went unanswered, and was first answered after another operation may have written."""
-    writers: dict[tuple[str, str], set[str]] = {}
-    answered: set[tuple[str, str]] = set()
-    helped: dict[str, None] = {}
-    for result in table.list_results():
-        name, identity = result.probe.operation, result.probe.identity
-        if result.is_answered:
-            answered.add(identity)
-            if writers.pop(identity, set()) - {name}:
-                helped[name] = None
-        elif identity not in answered:
-            writers.setdefault(identity, set())
-        if result.outcome is not FAIL and name not in reads:
-            for since_failure in writers.values():
-                since_failure.add(name)
-    return list(helped)
 
 
 # -- a system that does not work --------------------------------------------------------------------

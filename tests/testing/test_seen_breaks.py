@@ -139,6 +139,30 @@ def test_the_first_probe_of_a_write_does_not_hide_the_stall_of_a_read():
     assert run(Schedule("Shop", 1, story), scenario).failure.reason.startswith("get(")
 
 
+@pytest.mark.filterwarnings("ignore::killpoint.KillpointWarning")
+@pytest.mark.parametrize("unlocks_at_start", [False, True])
+def test_the_retry_of_an_interrupted_write_does_not_hide_the_stall_of_another(unlocks_at_start):
+    async def locks_for_a_restock(host, request):
+        lock = f"lock{host.incarnation}" if unlocks_at_start else "lock"
+        if request == "restock":
+            await host.disk.write(lock, b"")
+            await host.disk.remove(lock)
+        return "status 423" if await host.disk.exists(lock) else "ok"
+
+    def interrupt_a_restock():
+        with Cluster(declare(locks_for_a_restock)) as cluster:
+            cluster.call("order", item="tea")
+            cluster.kill("db", at="disk:remove")
+            with pytest.raises(Unknown):
+                cluster.call("restock")
+
+    if unlocks_at_start:
+        interrupt_a_restock()
+        return
+    with pytest.raises(killpoint.PropertyFailedError, match=r"NoHang fails: order\(item='tea'\) got only errors"):
+        interrupt_a_restock()
+
+
 def test_a_call_that_waits_for_another_write_without_faults_too_is_no_violation():
     async def needs_a_restock(host, request):
         if request == "restock":

@@ -1,0 +1,68 @@
+"""Choose the operations to probe again without some writes, because the probe of such a write may have ended their stall.
+
+A selection costs a rerun, so there is none for each pair of writes.  The choice only aims: the rerun and its control run decide.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from math import inf
+from typing import NamedTuple
+
+from ...properties.history import FAIL, Incident
+from ..record import DEATHS
+from ..scenario import Effect
+from ..scenario.keys import is_read
+from .case import Case
+from .table import Table
+
+__all__ = ["Selection", "list_selections"]
+
+
+class Selection(NamedTuple):
+    """The operations of a rerun's probes, and the line that explains a stall among them."""
+
+    names: Sequence[str]
+    cause: str
+
+
+def list_selections(case: Case, table: Table) -> Iterator[Selection]:
+    """Yield the selections for a run whose ordinary rounds are `table`."""
+    reads = [name for name, spec in case.caller.operations.items() if spec.effect is Effect.READ]
+    for name in _list_helped(table, reads):
+        yield Selection([name, *reads], f"only a call of another operation ends this stall, so {name} was probed alone")
+    interrupted = _find_interrupted(case)
+    if interrupted is not None:
+        others = [name for name in case.probes.names if name != interrupted]
+        yield Selection(others, f"only a retry of the interrupted {interrupted} ends this stall, so the other operations were probed alone")
+
+
+def _list_helped(table: Table, reads: Sequence[str]) -> list[str]:
+    """Return the operations with a call that went unanswered, and was first answered after another operation may have written."""
+    writers: dict[tuple[str, str], set[str]] = {}
+    answered: set[tuple[str, str]] = set()
+    helped: dict[str, None] = {}
+    for result in table.list_results():
+        name, identity = result.probe.operation, result.probe.identity
+        if result.is_answered:
+            answered.add(identity)
+            if writers.pop(identity, set()) - {name}:
+                helped[name] = None
+        elif identity not in answered:
+            writers.setdefault(identity, set())
+        if result.outcome is not FAIL and name not in reads:
+            for since_failure in writers.values():
+                since_failure.add(name)
+    return list(helped)
+
+
+def _find_interrupted(case: Case) -> str | None:
+    """Return the operation of the run's last write, if a host died during that call.  Its retry precedes the other writes' probes."""
+    probes = case.probes
+    writes = [name for name in probes.names if not is_read(probes.operations[name])]
+    last = next((call for call in reversed(probes.calls) if call.function in writes), None)
+    if last is None or last.ok or len(writes) < 2:
+        return None
+    ended = inf if last.completed_at is None else last.completed_at
+    deaths = (event for event in case.record.history if isinstance(event, Incident) and event.kind in DEATHS)
+    return last.function if any(last.invoked < death.index and death.time <= ended for death in deaths) else None
