@@ -113,6 +113,8 @@ class TrafficRow:
     data: bytes | None = None
     fate: str = ""
     """The state in plain words, without the codes of the trace."""
+    cause: int | None = None
+    """The trace event of the call, request or start for which the sender worked."""
 
 
 AnswerRow = CallRow | LineRow | WriteRow | ErrorRow | TrafficRow | TraceRow

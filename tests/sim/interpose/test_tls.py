@@ -20,7 +20,9 @@ import trustme
 from cryptography import x509
 
 from killpoint import Scenario, app, faults, operation
-from killpoint.report.answers.traffic import read_traffic
+from killpoint.explore.explain.table.events import Table
+from killpoint.explore.explain.table.transfers import list_transfers
+from killpoint.explore.explain.transfer_rows import TransferDecoder
 from killpoint.report.failures.notes import note_lines
 from killpoint.report.wire.http import read_http_requests
 from killpoint.sim.cpython import openssl
@@ -84,7 +86,10 @@ def list_exchanges(record):
 
 
 def show_traffic(record):
-    return "\n".join(f"{row.text} {row.data}" for row in read_traffic(record.trace, lambda _row: True, 0, full=True)[0])
+    table = Table()
+    table.record = record
+    rows = map(TransferDecoder(record.trace, full=True).decode, list_transfers(table))
+    return "\n".join(f"{row.text} {row.data}" for row in rows)
 
 
 async def with_aiohttp(aiohttp):

@@ -154,9 +154,12 @@ class Listener:
 
 
 class Tracer(Observer):
-    """Traces one run.  `calls` has the running calls, and `functions` the code seen so far, both by address."""
+    """Traces one run.  `calls` has the running calls, and `functions` the code seen so far, both by address.
 
-    def __init__(self, *, packages: bool = True, probes: bool = True) -> None:
+    Without `functions` it calls only the hooks, and without `packages` it traces only the user's own functions.
+    """
+
+    def __init__(self, *, functions: bool = True, packages: bool = True, probes: bool = True) -> None:
         self.world: Any = None
         self.layouts = Layouts()
         self.identities = Identities()
@@ -167,6 +170,7 @@ class Tracer(Observer):
         """The time and the reason, if tracing ended early."""
         self.longest_slice = _LONGEST_SLICE
         self._slice = self._steps = 0
+        self._functions = functions
         self._packages = packages
         self._probes = probes
         self._has_ended = False
@@ -276,7 +280,7 @@ class Tracer(Observer):
             sys.settrace(None)  # the rest, such as the control run of the probes, can take far longer than the traced part
 
     def _is_traced(self, file: str) -> bool:
-        return is_observed(file) and (self._packages or not is_installed(file))
+        return self._functions and is_observed(file) and (self._packages or not is_installed(file))
 
     def _enter(self, frame: FrameType) -> Any:
         code = frame.f_code

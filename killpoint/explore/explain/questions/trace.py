@@ -12,7 +12,7 @@ from ....sim.rerun import Observer, rerun
 from ....sim.scenario import Scenario
 from ....sim.schedule import Schedule
 from ..table.budget import Budget
-from ..table.events import Span
+from ..table.events import Span, Table
 from ..table.functions import TreeRecorder
 from ..trees.choice import choose_trees, plan_budget
 from ..trees.rows import Formatter
@@ -48,7 +48,8 @@ def answer_trace(question: Question, schedule: Schedule, scenario: type[Scenario
         related, others = choose_trees(record, recorder)
         has_calls = any(choice.root.kind != "start" for choice in related) and not is_stall(record)
         roots = [choice.root for choice in (related if has_calls else related + others)]
-    formatter = Formatter(recorder, traced)
+        roots = _keep_first_failed_probes(roots, recorder.table)
+    formatter = Formatter(recorder)
     rows = formatter.list_trees(roots, _START_STEPS if question.limit else sys.maxsize)
     recorder.notes += formatter.list_notes()
     return recorder.answer([row for row in rows if row.depth < (question.depth or sys.maxsize)], traced)
@@ -67,6 +68,19 @@ def _find_calls(question: Question, record: Record) -> list[Operation]:
         names = [*(each.function for each in operations), *map(str, hosts.values())]
         raise QuestionError(f"no operation or client {subject!r} made a call{describe_nearest(str(subject), names)}")
     return [each for each in calls if question.covers(hosts.get(each.invoked), each.invoked_at)]
+
+
+def _keep_first_failed_probes(roots: list[Span], table: Table) -> list[Span]:
+    """Return the roots of the run itself, and the first probe of each operation that got no `ok`."""
+    if not table.probes:
+        return roots
+    first = table.probes[0].index
+    probes: dict[object, Span] = {}
+    succeeded = {event.cause for event in table.probes if event.kind == "complete" and event.detail["outcome"] == "ok"}
+    for span in table.causes:
+        if span.kind == "call" and span.event is not None and span.index >= first and span.index not in succeeded:
+            probes.setdefault(span.event.detail["function"], span)
+    return [root for root in roots if root.index < first] + list(probes.values())
 
 
 def _is_first_in_scope(span: Span, question: Question) -> bool:

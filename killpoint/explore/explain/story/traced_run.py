@@ -55,7 +55,7 @@ def examine_code(record: Record, recorder: StoryRecorder, scenario: type[Scenari
     # The indices of a run that differs would name other calls.
     judged = replace(record, trace=traced.trace) if traced.digest == record.digest else traced
     related, others = choose_trees(judged, recorder)
-    formatter = Formatter(recorder, traced)
+    formatter = Formatter(recorder)
     requests, other_requests = formatter.list_first_trees([choice.root for choice in related + others])
     story = Story(
         notes=() if is_spinning(record) else recorder.describe_limit(),

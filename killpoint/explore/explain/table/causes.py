@@ -286,7 +286,7 @@ class Causes:
         return self._await_result(self._on_message, frame)
 
     def _on_message(self, _frame: FrameType, message: Delivery) -> None:
-        # The messages of the recovery probes are not traced, and are no part of the request before them.
+        # A message from `world.tell` has no send, and is no part of the request before it.
         self._take(self._table.messages.get(message.index) or self._find_start(message.to))
 
     def _on_read(self, frame: FrameType, data: bytes | None) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import KW_ONLY, dataclass, field
+from math import inf
 from typing import Literal, TypeVar
 
 from ....report.failures.story import SourceLine
@@ -195,6 +196,7 @@ class Table:
 
     Attributes:
         record: The replay.
+        probes: The trace events of its recovery probes, which the record lacks.
         causes: The calls, starts and requests among the events.
         messages: The message that each send carries, by the index of that trace event.
         outputs: The outputs, by the same index.
@@ -203,6 +205,7 @@ class Table:
     """
 
     record: Record = field(init=False)
+    probes: list[TraceEvent] = field(default_factory=list)
     events: list[Event] = field(default_factory=list)
     causes: list[Span] = field(default_factory=list)
     messages: dict[int | None, Span] = field(default_factory=dict)
@@ -219,6 +222,10 @@ class Table:
     def select(self, kind: type[_Kind]) -> list[_Kind]:
         """Return the events of one type."""
         return [event for event in self.events if isinstance(event, kind)]
+
+    def list_trace(self, end: float = inf) -> list[TraceEvent]:
+        """Return the trace events of the run and of its probes, up to the index `end`."""
+        return [event for event in (*(self.record.trace or ()), *self.probes) if event.index <= end]
 
     def list_effects(self) -> list[Effect]:
         """Return the changes, decisions and outputs."""

@@ -96,6 +96,7 @@ class TreeRecorder(ErrorRecorder):
 
     def begin(self, world: World) -> None:
         """Keep whole segments, because half of a secret would not be masked."""
+        super().begin(world)
         world.network.trace_uncut(self._keeps_bytes)
 
     def _keeps_bytes(self, _sender: str, _receiver: str, size: int) -> bool:

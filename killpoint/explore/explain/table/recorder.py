@@ -9,8 +9,10 @@ from ....report.answers.rows import Answer, AnswerRow
 from ....report.formatting import seconds
 from ....sim.record import Record
 from ....sim.recording.trace import TraceEvent
+from ....sim.rerun import ObservedTrace
 from ....sim.scenario import Scenario
 from ....sim.schedule import Schedule
+from ....sim.world import World
 from ..changes.tracer import Function, Listener, Tracer
 from ..questions.question import Question, QuestionError, describe_nearest
 from .causes import Causes
@@ -36,6 +38,11 @@ class Recorder(Listener):
         self.values = Values(self.tracer, full=question.full)
         self.notes: list[str] = []
         self.processes: dict[str, ProcessEvents] = {}
+
+    def begin(self, world: World) -> None:
+        """Receive the events of the recovery probes too."""
+        self.table.probes = ObservedTrace(world, self.tracer)
+        world.event_log.trace_probes_to(self.table.probes)
 
     def stamp(self, event: _Kind, host: str) -> _Kind:
         """Give an event the current time, and the cause for which a host works."""
@@ -68,7 +75,7 @@ class Recorder(Listener):
         record = self.tracer.run(self, schedule, scenario, self.question.options.replace(probes=probes))
         if record is None:
             raise QuestionError("the scenario's own code failed in the traced replay; `killpoint determinism FILE` compares two runs")
-        self.table.record = record
+        self.table.record, self.table.probes = record, list(self.table.probes)  # the observed list would keep the world
         self.notes += dict.fromkeys(note for events in self.processes.values() for note in events.list_notes())
         if self.tracer.cut is not None:
             time, reason = self.tracer.cut

@@ -11,16 +11,16 @@ from ....properties.rendering import render
 from ....report.answers.masking import mask_rows
 from ....report.answers.rows import TrafficRow
 from ....report.answers.text import format_values
-from ....report.answers.traffic import read_sends
 from ....report.failures.story import CAUSES, TraceRow
 from ....report.formatting import call_text, event_text, seconds
 from ....report.run_secrets import note_run_secrets
 from ....report.segments import carries_data, segment_of
 from ....report.wire import label_server_traffic
-from ....sim.record import Record
 from ..changes.snapshots import describe_change, is_opaque
 from ..table.events import Change, Event, Misread, Output, Part, Span
 from ..table.functions import TreeRecorder
+from ..table.transfers import list_transfers
+from ..transfer_rows import TransferDecoder
 
 __all__ = ["Formatter"]
 
@@ -37,14 +37,14 @@ _LAST_REQUESTS, _FEWEST_TREES = 10, 4
 class Formatter:
     """Formats the spans of a traced run.  The rows of trees are masked."""
 
-    def __init__(self, recorder: TreeRecorder, record: Record) -> None:
+    def __init__(self, recorder: TreeRecorder) -> None:
+        record, events = recorder.table.record, recorder.table.list_trace(recorder.end)
         note_run_secrets(record)
-        events = [event for event in record.trace or () if event.index <= recorder.end]
-        self._recorder, self._record = recorder, record
-        self._read_send = read_sends(events)
+        self._recorder, self._decoder = recorder, TransferDecoder(events)
+        self._transfers = {send.index: transfer for transfer in list_transfers(recorder.table, recorder.end) for send in transfer.sends}
         self._set_up = {each.index for each in label_server_traffic(events) if getattr(segment_of(each.detail), "setup", False)}
         self._set_up.update(event.index for event in events if not carries_data(event))
-        self._operations = {operation.invoked: operation for operation in record.history.operations}
+        self._operations = {operation.invoked: operation.id for operation in record.history.operations}
         self._endings = {event.cause: event for event in events if event.kind == "complete"}
         self._untraced: dict[str, None] = {}
         self._is_partial = self._is_inferred = False
@@ -82,19 +82,23 @@ class Formatter:
 
     def _list_sends(self, message: Span) -> list[TrafficRow]:
         sends = [index for index in message.sends if index not in self._set_up] or message.sends
-        return [row for row in map(self._read_send, sends) if row is not None]
+        return [self._decoder.decode(self._transfers[index]) for index in sends if index in self._transfers]  # no retransmission
 
     def describe_cause(self, span: Span) -> TraceRow:
         """Return the unmasked row of a call, a start or a request."""
         row = TraceRow(span.time, span.host, 0, span.kind, "", sender=span.sender)
         self._is_partial |= span.is_partial
         if span.kind == "call":
-            call = self._operations[span.index]
-            row.text, row.operation, row.outcome = call_text(call.function, call.argument), call.id, self._unfinished
+            assert span.event is not None
+            row.operation = self._operations.get(span.index)
+            row.text, row.outcome = call_text(str(span.event.detail["function"]), span.event.detail["argument"]), self._unfinished
+            if row.operation is None:
+                row.text += " in the check for hangs"
             if (ending := self._endings.get(span.index)) is not None:
-                row.ended = ending.time
-                failure = f"{ending.detail['outcome']}: {ending.detail.get('error')}"
-                row.outcome = f"-> {render(call.result) if call.ok else failure}"
+                row.ended, detail = ending.time, ending.detail
+                row.outcome = (
+                    f"-> {render(detail['result'])}" if detail["outcome"] == "ok" else f"-> {detail['outcome']}: {detail['error']}"
+                )
             elif span.children and isinstance(span.children[0], Part) and span.children[0].seen.raised:
                 row.outcome = self._describe_step(span.children[0]).outcome
         elif span.kind == "start":
