@@ -7,9 +7,9 @@ from typing import Literal
 
 import msgspec
 
-__all__ = ["EvidenceRow", "RowKind", "TypedLine", "collect_rows", "link_events", "type_line"]
+__all__ = ["EvidenceRow", "RowKind", "TypedLine", "collect_rows", "link_events", "type_line", "type_unwritten"]
 
-RowKind = Literal["text", "call", "omission", "model", "frame", "idle", "reply", "check"]
+RowKind = Literal["text", "call", "omission", "model", "frame", "idle", "reply", "check", "unwritten"]
 
 
 class EvidenceRow(msgspec.Struct, frozen=True):
@@ -19,11 +19,12 @@ class EvidenceRow(msgspec.Struct, frozen=True):
         text: The line.
         kind: `call` for a row in a table of calls, `omission` for a count of the rows that such a table leaves out, `model` for the
             state or the answer of a model, `frame` for a frame of a stack, `idle` for a task that seems healthy, `reply` for an
-            HTTP error, `check` for the failed line of a rule or an invariant, or `text`.
+            HTTP error, `check` for the failed line of a rule or an invariant, `unwritten` for a value that no operation wrote, or `text`.
         operation: The id of the operation that the line is about, or None.
         refusal: Why no order has a place for that operation, or "".
         file: The source file of a frame.
         event: The index of the event that the line is about, or None.
+        value: The rendered value of an `unwritten` line.
     """
 
     text: str
@@ -32,6 +33,7 @@ class EvidenceRow(msgspec.Struct, frozen=True):
     refusal: str = ""
     file: str = ""
     event: int | None = None
+    value: str = ""
 
 
 class TypedLine(str):
@@ -54,6 +56,13 @@ def type_line(
     """
     line = TypedLine(text)
     line.row = EvidenceRow(text, kind, operation, refusal, file, event)
+    return line
+
+
+def type_unwritten(text: str, value: str) -> TypedLine:
+    """Return the line which states that no operation wrote a rendered `value`."""
+    line = TypedLine(text)
+    line.row = EvidenceRow(text, "unwritten", value=value)
     return line
 
 

@@ -34,6 +34,7 @@ from .history import INFO, HistoryError, Operation, Outcome, Value, render
 __all__ = [
     "ArgumentError",
     "Call",
+    "NotEmpty",
     "Refusal",
     "Specification",
     "SpecificationError",
@@ -112,6 +113,16 @@ class Refusal:
 
 class Impossible(Refusal):
     """A refusal of a call that is illegal in every state."""
+
+
+class NotEmpty(Refusal):
+    """A refusal of a call that found a container empty, although it holds `value`."""
+
+    __slots__ = ("value",)
+
+    def __init__(self, value: Value) -> None:
+        super().__init__("{} is in it, so it is not empty", value)
+        self.value = value
 
 
 class SpecificationError(HistoryError):

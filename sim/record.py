@@ -43,6 +43,7 @@ __all__ = [
     "Unreached",
     "find_stall_start",
     "is_stall",
+    "list_stalled_calls",
 ]
 
 DEATHS = frozenset({"kill", "power-loss", "crash", "exit", "remove"})
@@ -218,6 +219,12 @@ def is_stall(record: Record) -> bool:
     """Return True if the run failed by missing a deadline for recovery or service."""
     evidence = None if record.failure is None else record.failure.evidence
     return evidence is not None and evidence.category == "stall"
+
+
+def list_stalled_calls(record: Record) -> tuple[int, ...] | None:
+    """Return the ids of the calls that the evidence of a stall names, or None without a stall."""
+    evidence = None if record.failure is None else record.failure.evidence
+    return evidence.operations if evidence is not None and evidence.category == "stall" else None
 
 
 def find_stall_start(record: Record) -> float | None:

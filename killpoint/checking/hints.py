@@ -14,12 +14,12 @@ from itertools import chain
 import msgspec
 
 from ..properties._support.interruption import Interrupted
+from ..properties.evidence_rows import EvidenceRow
 from ..properties.history import Operation, Outcome, Value, call_text, clients_of, render
 from ..properties.isolation import Isolation
 from ..properties.linearizability.checker import Linearizable
 from ..properties.linearizability.specialized.multi_register import find_unwritten_reads
-from ..properties.linearizability.specialized.register import NEVER_WRITTEN, NEVER_WRITTEN_TO_KEY
-from ..properties.linearizability.specialized.result import NEVER_ADDED, NEVER_PUT, returned
+from ..properties.linearizability.specialized.result import returned
 from ..properties.models.counter import SIGNS, Counter
 from ..properties.models.independent import Independent
 from ..properties.models.kv import KeyValue, Mutex
@@ -43,9 +43,6 @@ __all__ = [
 
 WRITES = frozenset({"append", "cas", "put", "write"})
 
-FROM_NOWHERE = (f"{NEVER_WRITTEN} {{}}", NEVER_WRITTEN_TO_KEY, NEVER_PUT, NEVER_ADDED)
-"""The phrases that specialized checkers use for a value that no operation wrote."""
-
 OPTION = "with the option {} the history is valid: that may be the initial value"
 
 LONGEST_NUMBER = 30
@@ -66,7 +63,7 @@ def add_unwritten_value_hint(verdict: Verdict, specification: Specification, ope
         found, each = specification.inner(found), specification.each
     elif isinstance(specification, KeyValue):
         keys = (found.argument,)
-    unheard = next(_unwritten_values(found, evidence.lines), None)
+    unheard = next(_unwritten_values(found, evidence.list_rows()), None)
     if unheard is None:
         return verdict  # the unwritten value belongs to another operation
     value, reason = unheard
@@ -113,13 +110,13 @@ def _split_transaction(transaction: Value) -> list[tuple[Value, ...]]:
     return [part for part in given if isinstance(part, tuple) and len(part) == 3]
 
 
-def _unwritten_values(found: Operation, lines: Sequence[str]) -> Iterator[tuple[Value, str]]:
-    """Yield each value of this operation that the evidence `lines` report as never written, with that line."""
+def _unwritten_values(found: Operation, rows: Sequence[EvidenceRow]) -> Iterator[tuple[Value, str]]:
+    """Yield each value of this operation that the evidence reports as never written, with that line."""
     several = (found.argument, found.result)  # also look inside: a cas has a pair, and a set read has many elements
-    for value in (*several, *chain.from_iterable(some for some in several if isinstance(some, tuple | frozenset))):
-        for reason in FROM_NOWHERE:
-            if (line := f"({reason.format(render(value))})") in lines:
-                yield value, line
+    for row in rows:
+        if row.kind == "unwritten":
+            values = (*several, *chain.from_iterable(some for some in several if isinstance(some, tuple | frozenset)))
+            yield from ((value, row.text) for value in values if render(value) == row.value)
 
 
 def add_shared_client_hint(verdict: Verdict, operations: Sequence[Operation]) -> Verdict:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import shlex
 from argparse import Namespace
 from collections import Counter
@@ -23,7 +22,7 @@ from ..run.asking import Request, ask, describe_replay
 from ..sim.base.run_options import RunOptions
 from ..sim.codec import Failure
 from ..sim.engines.debugging import ignoring_breakpoints
-from ..sim.record import Record
+from ..sim.record import Record, list_stalled_calls
 from ..sim.recovery import UNJUDGED
 from ..sim.rerun import find_limit
 from ..sim.scenario import Scenario
@@ -38,7 +37,6 @@ __all__ = ["run"]
 
 _VERSION = 1
 """The version of the JSON document.  New fields do not change it."""
-_WAIT = re.compile(r"[\d,]+ virtual seconds")
 _ROOM = 32
 """The lines for the rows.  The notes and the further questions take the rest of a screen."""
 
@@ -69,10 +67,10 @@ def run(options: Namespace) -> int:
 
 def _repeat_failure(schedule: Schedule, scenario: type[Scenario], saved: Failure | None) -> Record:
     """Return a traced run for the story.  A saved hang needs no new proof if a glance blames the same call in the same run."""
-    if saved is not None and saved.property == "NoHang" and not schedule.catch_up:
+    if saved is not None and saved.property == "NoHang" and saved.stalled_calls is not None and not schedule.catch_up:
         record = execute(schedule, scenario, RunOptions(trace=True, brief=True))
-        reason = "" if record.failure is None else record.failure.reason
-        if record.digest == saved.digest and _WAIT.sub("", reason) == _WAIT.sub("", saved.reason):
+        is_same = record.failure is not None and record.failure.signature == (saved.property, saved.kind)
+        if is_same and (record.digest, list_stalled_calls(record)) == (saved.digest, saved.stalled_calls):
             return record
     return execute(schedule, scenario, RunOptions(trace=True))
 

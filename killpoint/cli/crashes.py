@@ -35,6 +35,7 @@ from ..report.campaigns.crashes import DiskStateCoverage, coverage_text, crash_t
 from ..report.campaigns.decision import Decision, decide
 from ..report.campaigns.gaps import describe_gaps, encode_gaps
 from ..report.campaigns.stats import Tally
+from ..report.commands import format_shrink
 from ..report.doubts import describe_waived, format_doubt
 from ..report.formatting import clean, format_count
 from ..sim.base.doubts import list_waived
@@ -429,7 +430,7 @@ class _Sweep:
                 continue
             lines += ["", f"{clean(violation.property, 100)} fails: {clean(violation.reason, 1000)}."]
             if (path := self._drafts.get(violation.crashes)) is not None:
-                lines += [f"Shrink:   killpoint shrink {shlex.quote(str(path))}"]
+                lines += [f"Shrink:   {format_shrink(path)}"]
         return lines
 
     def _other_reasons(self) -> list[str]:

@@ -57,7 +57,7 @@ class Arrow(msgspec.Struct, frozen=True):
         routine: Whether the content is routine.  The timing does not affect this.
         copy: True for the second and later deliveries of one send.
         why: The reason why the message was dropped, or an empty string.
-        irregular: A description such as `late: 0.4 s after it was sent`, or an empty string.
+        irregular: The kind of irregularity and the time of flight, such as `late: 0.4 s`, or an empty string.
     """
 
     start: int
@@ -69,6 +69,10 @@ class Arrow(msgspec.Struct, frozen=True):
     copy: bool
     why: str
     irregular: str = ""
+
+    def describe_irregular(self) -> str:
+        """Return a phrase such as `late: 0.4 s after it was sent`, or "" for a regular delivery."""
+        return self.irregular and f"{self.irregular} after it was sent"
 
 
 def arrows(events: Sequence[TraceEvent]) -> list[Arrow]:
@@ -205,7 +209,7 @@ def _irregular_deliveries(events: Sequence[TraceEvent], position: Mapping[int, i
             delivered.add(start)
             newest[link] = max(send.time, newest.get(link, send.time))
             if how:
-                found[place] = f"{how}: {duration(flights[place])} after it was sent"
+                found[place] = f"{how}: {duration(flights[place])}"
     return found
 
 

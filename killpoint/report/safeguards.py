@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Iterator
 from enum import StrEnum
+from pathlib import Path
 
 import msgspec
 
 from ..sim.base.doubts import Doubt, Severity
+from .commands import format_replay
 from .formatting import clean, format_count
 
 __all__ = ["Entry", "Kind", "Outcome", "Report", "Result", "format_report"]
@@ -132,8 +133,9 @@ def format_report(report: Report, *, verbose: bool) -> list[str]:
 
 def _summarize(report: Report) -> Iterator[str]:
     if report.failure is not None:
+        assert report.failure_file is not None
         yield f"The scenario already fails with all its safeguards.  {report.failure}"
-        yield f"Fix that first.  To see the failure: killpoint replay {shlex.quote(str(report.failure_file))}"
+        yield f"Fix that first.  To see the failure: {format_replay(Path(report.failure_file))}"
     elif report.safeguards:
         noticed, redundant = len(report.select(Outcome.NOTICED)), len(report.select(Outcome.REDUNDANT))
         total = format_count(len(report.safeguards) - redundant, "safeguard")

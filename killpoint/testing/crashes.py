@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import json
 import os
-import shlex
 import subprocess
 import sys
 import tempfile
@@ -25,6 +24,7 @@ from ..explore.determinism.confirm import fresh_environment
 from ..explore.support.import_path import list_added_folders
 from ..explore.support.options import current
 from ..explore.support.user_modules import short_path
+from ..report.commands import format_replay
 from ..sim.base.doubts import Doubt
 from ..sim.scenario import Scenario
 from .doubts import note_doubts
@@ -115,7 +115,7 @@ def check_crashes(
         return report
     if done.returncode == FAILED and failures:
         lines = [f"{reference} fails the crash sweep.", *report.splitlines()]
-        raise PropertyFailedError(lines, Path(failures[0]), f"killpoint replay {shlex.quote(failures[0])}")
+        raise PropertyFailedError(lines, Path(failures[0]), format_replay(Path(failures[0])))
     if done.returncode == UNKNOWN:
         raise UndecidedError(f"The result of the crash sweep of {reference} is unknown.\n{report}")
     if done.returncode == BAD_INPUT:

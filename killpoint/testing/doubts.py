@@ -8,11 +8,12 @@ from collections.abc import Iterable, Sequence
 import msgspec
 
 from ..explore.campaign.suspicions import Suspicions
-from ..explore.storage.doubt_files import format_replay, save_first_runs
+from ..explore.storage.doubt_files import save_first_runs
 from ..explore.support.options import ExploreOptions
 from ..explore.support.time_limits import TimeLimit
 from ..report.campaigns.decision import decide
 from ..report.campaigns.stats import Tally
+from ..report.commands import format_replay
 from ..report.doubts import advise_waiver, format_doubt, list_replay
 from ..sim.base.doubts import Doubt
 from ..sim.scenario import Scenario

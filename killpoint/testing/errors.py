@@ -2,16 +2,12 @@
 
 from __future__ import annotations
 
-import re
 import unittest
 import warnings
 from pathlib import Path
 
-from ..explore.support.options import current
 from ..properties._secrets.masking import mask, mask_document
 from ..properties._support.phrases import escape_unprintable
-from ..report.cell_commands import translate_commands
-from ..report.cells import is_interactive
 from ..sim.record import Record
 from ..sim.scenario import Scenario
 
@@ -29,20 +25,7 @@ __all__ = [
 ]
 
 
-_SEED_LINE = re.compile(r"\nSeed: +--killpoint-.*")
-
-
-class _ReportError(AssertionError):
-    """A failure whose message has commands.  In a notebook they become Python."""
-
-    def __str__(self) -> str:
-        text = super().__str__()
-        if is_interactive() and not current().node:  # only pytest takes these options, and a cell keeps its seed
-            return translate_commands(_SEED_LINE.sub("", text))
-        return text
-
-
-class PropertyFailedError(_ReportError):
+class PropertyFailedError(AssertionError):
     """A property of a scenario failed.  The message has the evidence, the schedule and the command that replays it.
 
     Attributes:
@@ -57,12 +40,12 @@ class PropertyFailedError(_ReportError):
     ) -> None:
         super().__init__(mask_document("\n".join(lines)))
         self.path = path
-        self.replay = translate_commands(replay)
+        self.replay = replay
         self.scenario = scenario
         self.record = record
 
 
-class NothingSucceededError(_ReportError):
+class NothingSucceededError(AssertionError):
     """No operation succeeded in any run, so the properties held vacuously."""
 
 
@@ -72,19 +55,19 @@ class NotDeterministicError(AssertionError):
     in_its_own_words = True  # the pytest plugin shows the message without a traceback
 
 
-class NeverHeldError(_ReportError):
+class NeverHeldError(AssertionError):
     """A `host.sometimes` condition held in no run, and the test requires that each one does."""
 
     in_its_own_words = True
 
 
-class UndecidedError(_ReportError):
+class UndecidedError(AssertionError):
     """A property's verdict was `unknown` in some run, and the test requires a decision."""
 
     in_its_own_words = True
 
 
-class UntestedError(_ReportError):
+class UntestedError(AssertionError):
     """A doubt voids a check, as a write that never succeeded does, or a strict test has any doubt."""
 
     in_its_own_words = True

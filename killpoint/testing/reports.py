@@ -18,6 +18,7 @@ from ..explore.storage.withholding import list_secret_warnings
 from ..explore.support.options import ExploreOptions
 from ..explore.support.throttle import PYTEST_INTERVAL, Throttle
 from ..properties._secrets.masking import mask_document
+from ..report.cells import is_interactive
 from ..report.formatting import clean, format_count
 from ..report.text import conditions_text
 from ..sim.record import Record
@@ -158,8 +159,12 @@ class Reporter:
             lines = [self.unsaved]
         if self.tried:
             lines.insert(0, f"Tried:    {self.tried}")
-        if self.again:
-            lines.append(f"Seed:     {self.again}")
-        elif self.unsaved:
-            lines.append(f"Seed:     --killpoint-seed={self.options.seed}")
+        if self.again or self.unsaved:
+            lines += self.list_seed()
         return lines
+
+    def list_seed(self) -> list[str]:
+        """Return the line with the options that repeat the search.  A cell needs none, because it keeps its seed."""
+        if is_interactive() and not self.options.node:
+            return []
+        return [f"Seed:     {self.again or f'--killpoint-seed={self.options.seed}'}"]

@@ -8,7 +8,6 @@ from dataclasses import replace
 from types import TracebackType
 
 from ..explore.support.options import ExploreOptions, current, use
-from ..report.cell_commands import translate_commands
 from ..report.cells import find_redefinition, is_interactive
 from .summary import describe_explored, escape_line, list_doubts, list_errors
 
@@ -58,7 +57,7 @@ class StandaloneReport:
 
 def _show(lines: list[str]) -> None:
     for line in lines:
-        print(escape_line(translate_commands(line)))  # noqa: T201
+        print(escape_line(line))  # noqa: T201
 
 
 def _drop_hidden_frames(trace: TracebackType | None) -> TracebackType | None:

@@ -17,6 +17,7 @@ __all__ = [
     "format_time_pairs",
     "format_timestamp",
     "has_timestamps",
+    "in_history",
 ]
 
 Places: TypeAlias = Callable[[Sequence[Operation]], Sequence[str]]
@@ -53,3 +54,11 @@ def format_intervals(operations: Sequence[Operation]) -> list[str]:
     ends = [one.invoked_at if one.completed is None or one.completed_at is None else one.completed_at for one in operations]
     formatted = format_time_pairs(*zip((one.invoked_at for one in operations), ends, strict=True))
     return [f"{begin} .. {'?' if one.completed is None else end}" for one, (begin, end) in zip(operations, formatted, strict=True)]
+
+
+def in_history(operations: Sequence[Operation]) -> list[str]:
+    """Return the position of each operation as `event N`, where N is the index of its invocation.
+
+    This is the default for histories that were not read from a file.
+    """
+    return [f"event {operation.invoked}" for operation in operations]

@@ -11,7 +11,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Mapping, Sequence
 
-from .._support.time_format import Places
+from .._support.time_format import Places, in_history
 from ..evidence_rows import type_line
 from ..history import FAIL, INFO, OK, Operation, Value, render
 
@@ -43,14 +43,6 @@ NAME = re.compile(r"(?<![\w'])T\d+\b")
 WRITES = {"append": "append", "w": "write"}
 
 OUTCOMES = {OK: "ok", FAIL: "failed", INFO: "outcome unknown"}
-
-
-def in_history(operations: Sequence[Operation]) -> list[str]:
-    """Return the position of each operation as `event N`, where N is the index of its invocation.
-
-    This is the default for histories that were not read from a file.
-    """
-    return [f"event {operation.invoked}" for operation in operations]
 
 
 def format_txn_value(value: Value, *items: Value) -> str:

@@ -10,17 +10,16 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
-from .._support.time_format import Places, format_intervals
-from ..evidence_rows import type_line
+from .._support.time_format import Places, format_intervals, in_history
+from ..evidence_rows import type_line, type_unwritten
 from ..history import Operation, Outcome, call_text, is_rejection, render
 from ..models.counter import Counter
 from ..models.queues import Container, FifoQueue, PriorityQueue, Stack
 from ..models.unordered_queue import UnorderedQueue
 from ..rejections import REJECTED
-from ..specification import Impossible, Refusal, Specification, SpecificationError, call_of, unknown_of
+from ..specification import Impossible, NotEmpty, Refusal, Specification, SpecificationError, call_of, unknown_of
 from .search import PartialLinearization
-from .specialized.register import INVOKED_LATER, NEVER_WRITTEN
-from .specialized.result import returned
+from .specialized.result import Note, returned
 
 __all__ = ["ViolationExplanation", "align_columns", "explain", "explain_candidates"]
 
@@ -28,8 +27,11 @@ SHOWN = 6
 """The number of placed operations to show, and the number of other candidates."""
 
 
-TOO_LATE = "had returned before it began"
-"""The ending of a reason that rests on real-time order.  If there are no other candidates, it needs no further note."""
+class _Cause(NamedTuple):
+    """The reason why the stuck operation is refused.  `is_final` means that real-time order rules out every other order."""
+
+    text: str
+    is_final: bool = False
 
 
 class ViolationExplanation(NamedTuple):
@@ -65,7 +67,7 @@ def explain(
     hidden = len(deepest.placed) - len(placed)
     others = [operation for operation in deepest.candidates if operation is not stuck]
     rows = [(operation, "") for operation in placed]
-    why = _explain_refusal(specification, deepest, given)
+    why, is_final = _explain_refusal(specification, deepest, given)
     rows.append((stuck, f"cannot be placed: {why}"))
     rows += [(operation, _explain_candidate(specification, deepest, operation)) for operation in others[:SHOWN]]
     result_filter = _ResultFilter(specification, [operation for operation, _note in rows], deepest)
@@ -80,8 +82,9 @@ def explain(
     if len(others) > SHOWN:
         lines.append(type_line(f"(and {len(others) - SHOWN} more that could come next, none of which helps)", "omission"))
     counted = isinstance(specification, Counter) and specification != given  # its initial value sums up operations that are not shown
-    informative = note.startswith(NEVER_WRITTEN) or note.endswith(INVOKED_LATER) or counted
-    if note and (others or not why.endswith(TOO_LATE) or informative):
+    if isinstance(note, Note) and note.unwritten:
+        lines.append(type_unwritten(f"({note})", note.unwritten))
+    elif note and (others or not is_final or counted or isinstance(note, Note)):
         lines.append(f"({note})")
     shown = [*placed, *others[:SHOWN], stuck]
     events = [event for operation in (*placed, stuck) for event in (operation.invoked, operation.completed) if event is not None]
@@ -93,7 +96,7 @@ def explain(
 def explain_candidates(specification: Specification, deepest: PartialLinearization) -> list[tuple[Operation, str]]:
     """Return the stuck operation and then each other candidate, each with the reason why it cannot extend the order."""
     others = [operation for operation in deepest.candidates if operation is not deepest.stuck]
-    stuck = (deepest.stuck, _explain_refusal(specification, deepest))
+    stuck = (deepest.stuck, _explain_refusal(specification, deepest).text)
     return [stuck, *((operation, _explain_candidate(specification, deepest, operation)) for operation in others)]
 
 
@@ -145,23 +148,23 @@ def _with_article(function: str) -> str:
     return f"{'an' if function[:1].lower() in tuple('aeiou') else 'a'} {function}"
 
 
-def _explain_refusal(specification: Specification, deepest: PartialLinearization, given: Specification | None = None) -> str:
+def _explain_refusal(specification: Specification, deepest: PartialLinearization, given: Specification | None = None) -> _Cause:
     """Explain why the stuck operation is refused, and name the operation that caused the refusal."""
     stuck = deepest.stuck
     following = specification.step(deepest.state, call_of(stuck))
     if not isinstance(following, Refusal):
-        return "after it, nothing explains the operations that follow"
+        return _Cause("after it, nothing explains the operations that follow")
     why = str(following)
     if isinstance(following, Impossible):
-        return why
+        return _Cause(why)
     if isinstance(specification, Container) and (first := _describe_blocker(specification, deepest)):
-        return f"{why}; {first}"
+        return first._replace(text=f"{why}; {first.text}")
     state = specification.initial
     blamed, refused = None, ""
     for operation in deepest.placed:
         after = specification.step(state, call_of(operation))
         if isinstance(after, Refusal):
-            return why
+            return _Cause(why)
         if after != state:
             # Blame the operation that caused this particular refusal, not a later unrelated change.
             met = specification.step(after, call_of(stuck))
@@ -171,42 +174,44 @@ def _explain_refusal(specification: Specification, deepest: PartialLinearization
     if blamed is None:
         # A substitute specification may start from a state in the middle of the history.
         later = type(given) is type(specification) and given.initial != specification.initial
-        return why if later else f"{why}; no call has changed the initial state"
-    blamed = _find_insert(specification, deepest, why) or blamed
+        return _Cause(why if later else f"{why}; no call has changed the initial state")
+    blamed = _find_insert(specification, deepest, following) or blamed
     if blamed.completed is not None and blamed.completed < stuck.invoked:
-        return f"{why}; {_format_call(blamed)} of {blamed.who} {TOO_LATE}"
-    return f"{why}, after {_format_call(blamed)} of {blamed.who}"
+        return _Cause(f"{why}; {_describe_earlier(blamed)}", is_final=True)
+    return _Cause(f"{why}, after {_format_call(blamed)} of {blamed.who}")
 
 
-def _find_insert(specification: Specification, deepest: PartialLinearization, why: str) -> Operation | None:
+def _describe_earlier(operation: Operation) -> str:
+    return f"{_format_call(operation)} of {operation.who} had returned before it began"
+
+
+def _find_insert(specification: Specification, deepest: PartialLinearization, refusal: Refusal) -> Operation | None:
     """If the stuck operation found a container empty, return the insert of the value that was still in it.
 
     If several inserts match, return the last one to complete, so that a statement about real-time order holds for all.
     """
-    stuck = deepest.stuck
-    if not isinstance(specification, Container | UnorderedQueue) or stuck.function not in specification.takes or stuck.result is not None:
+    if not isinstance(specification, Container | UnorderedQueue) or not isinstance(refusal, NotEmpty):
         return None
-    puts = (one for one in deepest.placed if one.function in specification.puts)
-    put = [one for one in puts if why.startswith(f"{render(one.argument)} is in it")]
+    put = [one for one in deepest.placed if one.function in specification.puts and one.argument == refusal.value]
     return max(put, key=returned, default=None)
 
 
-def _describe_blocker(container: Container, deepest: PartialLinearization) -> str:
-    """Describe the insert whose value had to be removed first.  Return an empty string if that is not the cause, or if values repeat."""
+def _describe_blocker(container: Container, deepest: PartialLinearization) -> _Cause | None:
+    """Describe the insert whose value had to be removed first.  Return None if that is not the cause, or if values repeat."""
     if type(container) not in (FifoQueue, PriorityQueue, Stack):  # a subclass may transform the inserted values
-        return ""
+        return None
     state, stuck = deepest.state, deepest.stuck
     assert isinstance(state, tuple)
     put = [operation for operation in deepest.placed if operation.function in container.puts]
     puts = {operation.argument: operation for operation in put}
     if len(puts) < len(put) or not state or stuck.function not in container.takes:
-        return ""
+        return None
     first, wanted = puts[container.next(state)], puts.get(stuck.result)
     if first.completed is None:
-        return ""
+        return None
     if isinstance(container, FifoQueue) and wanted is not None and first.completed < wanted.invoked:
-        return f"{_format_call(first)} of {first.who} had returned before {_format_call(wanted)} of {wanted.who} began"
-    return f"{_format_call(first)} of {first.who} {TOO_LATE}" if first.completed < stuck.invoked else ""
+        return _Cause(f"{_format_call(first)} of {first.who} had returned before {_format_call(wanted)} of {wanted.who} began")
+    return _Cause(_describe_earlier(first), is_final=True) if first.completed < stuck.invoked else None
 
 
 def _explain_candidate(specification: Specification, deepest: PartialLinearization, operation: Operation) -> str:
@@ -242,8 +247,9 @@ def align_columns(rows: Sequence[Sequence[str]]) -> list[str]:
 
 def _format_locations(operations: Sequence[Operation], places: Places | None) -> Sequence[tuple[str, ...]]:
     """Return the location cell of each operation.  Omit the column if the locations are only event numbers."""
-    locations = [] if places is None else [*places(operations)]
-    return [(place,) for place in locations] if any(not place.startswith("event ") for place in locations) else [()] * len(operations)
+    if places is None or (locations := [*places(operations)]) == in_history(operations):
+        return [()] * len(operations)
+    return [(place,) for place in locations]
 
 
 def _format_outcome(operation: Operation, result_filter: _ResultFilter) -> str:

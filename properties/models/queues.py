@@ -19,7 +19,7 @@ from dataclasses import dataclass
 from typing import Any, ClassVar
 
 from ..history import Value, render
-from ..specification import Call, Refusal, Specification, SpecificationError, State, UnknownFunctionError
+from ..specification import Call, NotEmpty, Refusal, Specification, SpecificationError, State, UnknownFunctionError
 
 __all__ = ["Container", "FifoQueue", "PriorityQueue", "Stack"]
 
@@ -51,7 +51,7 @@ class Container(Specification):
         if call.function not in self.takes:
             raise UnknownFunctionError(self.name, call.function, *self.puts, *self.takes)
         if call.known and call.result is None:
-            return Refusal("{} is in it, so it is not empty", self.next(state)) if state else state
+            return NotEmpty(self.next(state)) if state else state
         if not state:
             return Refusal("{} is not in it", call.result) if call.known else state
         if call.known and self.next(state) != call.result:

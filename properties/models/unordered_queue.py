@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import ClassVar, TypeAlias
 
 from ..history import Operation, Value, render
-from ..specification import Call, Refusal, Specification, SpecificationError, State, UnknownFunctionError
+from ..specification import Call, NotEmpty, Refusal, Specification, SpecificationError, State, UnknownFunctionError
 
 __all__ = ["UnorderedQueue"]
 
@@ -58,7 +58,7 @@ class UnorderedQueue(Specification):
             taken = (_adjust_count(bag, value, -1) for bag in state for value, _times in bag)
             return state if self.forgetful else state.union(taken)
         if call.result is None:
-            return frozenset((EMPTY,)) if EMPTY in state else Refusal("{} is in it, so it is not empty", _example_value(state))
+            return frozenset((EMPTY,)) if EMPTY in state else NotEmpty(_example_value(state))
         left = frozenset(_adjust_count(bag, call.result, -1) for bag in state if any(value == call.result for value, _times in bag))
         return left or Refusal("{} is not in it", call.result)
 

@@ -47,7 +47,7 @@ def pause(seconds):
 
 
 def marks(found):
-    return [arrow.irregular for arrow in arrows(found.trace) if arrow.irregular]
+    return [arrow.describe_irregular() for arrow in arrows(found.trace) if arrow.irregular]
 
 
 @pytest.mark.medium

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from pathlib import Path
 
 from ...properties._support.atomic_write import write_atomically
 from ...report.campaigns.stats import Tally
+from ...report.commands import format_look
 from ...report.handled import label_call_error
 from ...sim.base.user_errors import AuthorError
 from ...sim.codec import ScheduleError
@@ -56,7 +56,7 @@ def save_failed_call(scenario: type[Scenario], reference: str, tally: Tally, dra
         return [f"A call is not saved: {error}"]
     except OSError as error:
         return [f"A call cannot be saved in {path}: {error.strerror}"]
-    return [f"To see one call: killpoint replay {shlex.quote(str(path))} --all"]
+    return [f"To see one call: {format_look(path, '--all')}"]
 
 
 def _list_candidates(function: str, draw: Callable[[int], Schedule]) -> Iterator[Schedule]:

@@ -23,6 +23,7 @@ from ...properties._secrets.masking import mask
 from ...properties._support.atomic_write import write_atomically
 from ...properties._support.interruption import check_watcher
 from ...properties.verdict import Verdict
+from ...report.commands import format_replay
 from ...report.formatting import clean, format_count
 from ...sim import codec
 from ...sim.base.doubts import Doubt, Severity
@@ -30,7 +31,6 @@ from ...sim.record import LogLine
 from ...sim.recovery import Suspicion, confirm_suspicions, grant_allowance, report_suspicion
 from ...sim.scenario import Scenario
 from ...sim.schedule import Schedule
-from ..storage.doubt_files import format_replay
 from ..storage.schedule_files import sanitize_name
 from ..storage.unfinished_runs import detach_unfinished, encode_unfinished
 from ..support.shortening import Shortener

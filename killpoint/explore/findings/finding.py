@@ -19,7 +19,6 @@ end with a larger schedule, but a busy one does not (`support/time_limits.py`). 
 from __future__ import annotations
 
 import os
-import shlex
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from pathlib import Path
@@ -27,6 +26,7 @@ from types import MappingProxyType
 
 import msgspec
 
+from ...report.commands import format_replay, format_shrink, name_shrink
 from ...report.failures.fitting import wrap_lines
 from ...report.formatting import clean, format_count
 from ...report.run_secrets import note_run_secrets
@@ -123,7 +123,7 @@ class Finding(msgspec.Struct, frozen=True):
         if self.unsaved:
             return [*lines, self.unsaved]
         if self.shrunk.spent or self.shrunk.stopped:
-            lines.append(f"Shrink:   killpoint shrink {shlex.quote(str(self.path))}")
+            lines.append(f"Shrink:   {format_shrink(self.path)}")
         return lines + command_lines(self.path, self.report, replay)
 
     def summary_lines(self, *, evidence: bool = True, verbose: bool = False) -> list[str]:
@@ -142,11 +142,11 @@ def _describe_early_end(shrunk: Shrunk, cap_note: str) -> str:
     if shrunk.cut_short:
         return "; ended early because the runs hang or flood the network"
     if shrunk.stopped:
-        return "; interrupted, continue with `killpoint shrink`"
+        return f"; interrupted, continue with {name_shrink()}"
     if shrunk.late:
-        return f"; {cap_note or 'reached the time limit'}, continue with `killpoint shrink`"
+        return f"; {cap_note or 'reached the time limit'}, continue with {name_shrink()}"
     if shrunk.spent:
-        return "; reached the run limit, continue with `killpoint shrink`"
+        return f"; reached the run limit, continue with {name_shrink()}"
     return ""
 
 
@@ -398,7 +398,7 @@ def _fix_hash_seed(finding: Finding, scenario: type[Scenario], name: str, notes:
 def _warn_of_other_bug(report: FailureReport, first: Record, path: Path, doubt: str) -> FailureReport:
     """Return the report with the warning that shrinking may have ended at another bug, and the command that replays the first one."""
     assert first.failure is not None
-    command = f"    killpoint replay {shlex.quote(str(path))}"
+    command = f"    {format_replay(path)}"
     warning = (
         f"This may be another bug than the one that was found, because {clean(doubt, _DOUBT_WIDTH)}.  The first failure is kept:",
         f"    {clean(first.failure.name, _NAME_WIDTH)}: {clean(first.failure.reason, _REASON_WIDTH)}",

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import os
 import re
-import shlex
 from collections.abc import Callable
 from contextlib import suppress
 from hashlib import sha256
@@ -17,13 +16,14 @@ from pathlib import Path
 
 from ...properties._support.atomic_write import write_atomically
 from ...report.campaigns.stats import Tally
+from ...report.commands import format_replay
 from ...sim.base.doubts import Doubt
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 from .schedule_files import encode_run, sanitize_name
 from .secret_check import refuse_secrets
 
-__all__ = ["DOUBT", "encode_doubtful_run", "format_replay", "save_first_runs"]
+__all__ = ["DOUBT", "encode_doubtful_run", "save_first_runs"]
 
 DOUBT = "doubt"
 """The note in `made_by` with the kind of doubt for which a run was saved.  It is stored."""
@@ -40,11 +40,6 @@ def encode_doubtful_run(record: Record, scenario: type[Scenario], doubt: Doubt) 
     """
     refuse_secrets(record)
     return encode_run(record, scenario, {DOUBT: doubt.kind, _CHECKSUM: ""})
-
-
-def format_replay(path: Path) -> str:
-    """Return the shell command that replays a file."""
-    return f"killpoint replay {shlex.quote(str(path))}"
 
 
 def save_first_runs(

@@ -17,7 +17,7 @@ from ...report.formatting import clean
 from ...report.run_secrets import note_run_secrets
 from ...sim import codec
 from ...sim.processes import find_process_hosts
-from ...sim.record import Record, find_stall_start
+from ...sim.record import Record, find_stall_start, list_stalled_calls
 from ...sim.scenario import Scenario
 from ...sim.scenario.hash_seed import OWN_SEED
 from ..support.hash_seeds import HASH_SEED
@@ -131,7 +131,8 @@ def encode_run(record: Record, scenario: type[Scenario], notes: Mapping[str, str
     schedule = withhold_secrets(record.schedule, scenario)  # before the reason is masked, which may quote a setting
     failure = None
     if record.failure is not None:
-        failure = codec.Failure(*record.failure.signature, shorten_reason(record.failure.reason), record.digest, find_stall_start(record))
+        reason, stall = shorten_reason(record.failure.reason), (find_stall_start(record), list_stalled_calls(record))
+        failure = codec.Failure(*record.failure.signature, reason, record.digest, *stall)
     schedule = schedule.replace(scenario=shorten_reference(record.schedule.scenario, path))
     if (machine := schedule.machine) is not None:
         schedule = schedule.replace(machine=replace(machine, reference=shorten_reference(machine.reference, path)))

@@ -14,6 +14,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Literal
 
+from ...report.commands import format_replay
+
 __all__ = ["DEFAULT_LIMIT", "DEFAULT_MOST", "DEFAULT_SECONDS", "PROFILES", "ExploreOptions", "as_seed", "current", "use"]
 
 PROFILES = {"quick": 25, "default": 150, "nightly": 5000}
@@ -108,9 +110,9 @@ class ExploreOptions:
         return path.absolute() if self.absolute else path
 
     def replay_command(self, path: Path) -> str:
-        """Return the shell command that replays a schedule with this test."""
-        file = shlex.quote(str(self.portable(path)))
-        return f"pytest {shlex.quote(self.node)} --killpoint-replay={file}" if self.node else f"killpoint replay {file}"
+        """Return the command that replays a schedule with this test."""
+        file = self.portable(path)
+        return f"pytest {shlex.quote(self.node)} --killpoint-replay={shlex.quote(str(file))}" if self.node else format_replay(file)
 
 
 def as_seed(value: object) -> int:

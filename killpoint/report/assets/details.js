@@ -18,7 +18,7 @@ const makeDetails = (run, panel, tip, follow) => {
     return list;
   };
   const facts = (i) => {
-    const irregular = run.irregularOf.has(i) ? [["irregular", run.irregularOf.get(i)]] : [];
+    const irregular = run.irregularOf.has(i) ? [["irregular", `${run.irregularOf.get(i)} after it was sent`]] : [];
     if (run.isFlight(i)) return [["body", run.field(cause[i], "body")], ...run.fields(i), ["in flight", run.millis(i)], ...irregular];
     if (kind[i] !== "complete" || cause[i] < 0) return run.fields(i);
     const called = run.fields(cause[i]).filter(([key]) => key === "function" || key === "argument");

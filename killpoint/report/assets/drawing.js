@@ -155,7 +155,7 @@ const makeDrawing = (run, svg, storyEvents) => {
     room.label(parent, told, spots, { style: "lost", size: 9.5, most: 200, own: end });
   };
   const nameIrregular = (parent, flight) => {     // label an irregular delivery, next to the arrowhead
-    const { from, end } = flight, [x1, , x2, y2] = ends(flight), [how] = run.irregularOf.get(end).split(" after ");
+    const { from, end } = flight, [x1, , x2, y2] = ends(flight), how = run.irregularOf.get(end);
     const spots = [3, 13, -7, 23].flatMap((down) => (x2 < x1 ? [-1, 1] : [1, -1]).map((way) => (
       [x2 + 12 * way, y2 + down, way < 0 ? "end" : "start"])));
     room.label(parent, `${run.typeName(from)} ${how}`, spots, { style: "irregular", size: 9.5, most: 240, own: end });

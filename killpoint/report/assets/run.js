@@ -99,7 +99,7 @@ const readRun = (table) => {
   const summary = (i) => {
     if (kind[i] === "send") return `${body(i)} to ${field(i, "to")}`;
     if (kind[i] === "drop" && isFlight(i)) return `${body(cause[i])} from ${host(cause[i])}, dropped: ${field(i, "why") || "lost"}`;
-    if (isFlight(i)) return `${body(cause[i])} from ${host(cause[i])}${irregularOf.has(i) ? `, ${irregularOf.get(i)}` : ""}`;
+    if (isFlight(i)) return `${body(cause[i])} from ${host(cause[i])}${irregularOf.has(i) ? `, ${irregularOf.get(i)} after it was sent` : ""}`;
     const named = ["observe", "suspend", "connection-reset", "connection-drop"].includes(kind[i]);
     return fields(i).map(([key, value]) => (named ? `${key}=${value}` : value)).join("  ");
   };

@@ -301,8 +301,9 @@ def _check_names(counts: Counts) -> Iterator[Doubt]:
     """Yield a doubt for each role, phase, kill point, condition and nemesis that never occurred."""
     if _is_cut_short(counts):
         return
+    reached = {f"kill point {name}" for name in counts.boundaries}
     for aim, runs in counts.aims.items():
-        if not runs and counts.schedules > SOON and aim.removeprefix("kill point ") not in counts.boundaries:
+        if not runs and counts.schedules > SOON and aim not in reached:
             message = f"The scenario names the {aim}, but no host ever reported it."
             yield Doubt("name-never-reported", Severity.WARNING, message, "Check the spelling.")
     for name in counts.never_held:

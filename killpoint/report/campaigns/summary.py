@@ -12,6 +12,7 @@ from rich.text import Text
 
 from ...properties.verdict import Status
 from ...sim.base.doubts import Severity
+from ..commands import name_verbose
 from ..doubts import advise_waiver, describe_waived, format_doubt, list_codes, list_replay
 from ..formatting import clean, format_count
 from ..handled import count_errors, describe_errors
@@ -55,7 +56,7 @@ def short_summary(tally: Tally, *, resume: str = "", fixed: int = 0) -> Renderab
     elif tally.status is Status.VALID:
         if errors := count_errors(tally.errors):
             verdict.append(f"; {format_count(errors, 'exception')} failed nothing")
-        verdict.append(" (-v shows more)", style="dim")
+        verdict.append(f" ({name_verbose()} shows more)", style="dim")
     return Group(size, _describe_activity(tally), *causes, *_list_doubts(tally), *_advise(tally), verdict)
 
 

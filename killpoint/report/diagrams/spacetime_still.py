@@ -90,7 +90,7 @@ def _label_events(record: Record, events: Sequence[TraceEvent], flights: Sequenc
     known: dict[int | None, str] = {}
     for arrow in flights:
         known[arrow.start] = arrow.type
-        known[arrow.end] = f"lost: {arrow.why}" if arrow.why else arrow.irregular
+        known[arrow.end] = f"lost: {arrow.why}" if arrow.why else arrow.describe_irregular()
     strikes = {strike.index: strike for strike in record.strikes if strike.action < len(record.schedule.actions)}
     operations = {operation.id: operation for operation in record.history.operations}
     labels = {}

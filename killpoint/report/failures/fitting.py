@@ -13,6 +13,7 @@ from itertools import accumulate, chain, takewhile
 
 from ...properties._secrets.masking import mask
 from ...sim.base.frames import is_program, select_frames
+from ..commands import name_verbose
 from ..formatting import format_count
 
 __all__ = ["WIDTH", "abridge_line", "fit_evidence", "fit_lines", "fit_stacks", "note_omission", "wrap_line", "wrap_lines"]
@@ -95,7 +96,7 @@ def fit_lines(lines: Sequence[str], room: int, *, indent: int | None = None, few
         if len(lines) <= 1 or sum(map(len, wrapped)) <= room:
             return list(chain.from_iterable(wrapped))
     if len(wrapped[0]) >= room:
-        return abridge_line(f"{lines[0]} (-v shows {format_count(len(lines) - 1, 'more line')})", fewest, indent=indent)
+        return abridge_line(f"{lines[0]} ({name_verbose()} shows {format_count(len(lines) - 1, 'more line')})", fewest, indent=indent)
     head, tail = _choose_gap(lines, [len(rows) for rows in wrapped], room - 1)
     return [*chain.from_iterable(wrapped[:head]), note_omission(tail - head, "more line"), *chain.from_iterable(wrapped[tail:])]
 
@@ -164,4 +165,4 @@ def _choose_gap(lines: Sequence[str], sizes: Sequence[int], room: int) -> tuple[
 
 def note_omission(count: int, noun: str) -> str:
     """Return the line that stands for `count` omitted things."""
-    return f"    ... {format_count(count, noun)} (-v shows all)"
+    return f"    ... {format_count(count, noun)} ({name_verbose()} shows all)"

@@ -24,8 +24,6 @@ _OTHER_FAILURES = 3
 """The lines for the other properties that failed."""
 _FEWEST_LINES = 5
 """A lost update needs two reads, two writes and the interruption."""
-_SAME = 30
-"""The characters by which a line is recognized after it was wrapped."""
 
 
 def fit_violation(record: Record, room: int, shown: Collection[int] = ()) -> list[str]:
@@ -42,6 +40,8 @@ def fit_violation(record: Record, room: int, shown: Collection[int] = ()) -> lis
     explained = rows + [EvidenceRow(line) for line in explain_process_names(record, [reason, *(row.text for row in rows)])]
     if len(wrap_lines(row.text for row in explained)) <= room:
         rows = explained
+    outcomes, rows = _split_outcomes(failure, rows)
+    room = max(room - len(outcomes), 1)
     others = dict.fromkeys(verdict_lines(verdict)[0] for verdict in record.verdicts if verdict.status is Status.INVALID)
     others.pop(reason, None)
     if any(row.kind == "frame" for row in rows):
@@ -51,10 +51,7 @@ def fit_violation(record: Record, room: int, shown: Collection[int] = ()) -> lis
         rest = [row for row in rows if row.kind != "model"]
         decisive = next((place for place, row in enumerate(rest) if row.refusal), None)
         lines = fit_evidence([row.text for row in rest], max(room - len(model), 1), decisive) + model
-    for row in reversed(_list_outcomes(failure)):
-        if not any(line.strip().startswith(row.strip()[:_SAME]) for line in lines):
-            lines[:0] = abridge_line(row)
-    return [*abridge_line(reason), *lines, *fit_lines(list(others), _OTHER_FAILURES, fewest=2)]
+    return [*abridge_line(reason), *outcomes, *lines, *fit_lines(list(others), _OTHER_FAILURES, fewest=2)]
 
 
 def _drop_calls(rows: list[EvidenceRow], record: Record, shown: Collection[int]) -> list[EvidenceRow]:
@@ -69,12 +66,12 @@ def _drop_calls(rows: list[EvidenceRow], record: Record, shown: Collection[int])
     return [row for row in kept if row.kind != "omission" or not shown]
 
 
-def _list_outcomes(failure: Verdict) -> list[str]:
-    """Return the lines that say how stalled calls ended.  They are never left out."""
+def _split_outcomes(failure: Verdict, rows: list[EvidenceRow]) -> tuple[list[str], list[EvidenceRow]]:
+    """Return the lines that say how stalled calls ended, which are never left out, and the other rows."""
     if failure.evidence is None or failure.evidence.category not in ("stall", "no-progress"):
-        return []
-    rows = [row for place, row in enumerate(failure.evidence.list_rows()) if not place or row.kind == "reply"]
-    return indent_lines(clean(row.text, 2000) for row in rows)
+        return [], rows
+    outcomes = [line for place, row in enumerate(rows) if not place or row.kind == "reply" for line in abridge_line(row.text)]
+    return outcomes, [row for row in rows[1:] if row.kind != "reply"]
 
 
 def _describe_exception(failure: Verdict, record: Record) -> list[str]:

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from ...properties._support.phrases import escape_unprintable
 from ...sim.base.frames import name_package
+from ..commands import name_verbose
 from ..formatting import clean, format_count, seconds, short
 from .eliding import elide
 from .fitting import WIDTH, abridge_line, note_omission, wrap_line
@@ -74,7 +75,7 @@ def fit_timeline(story: Story, room: int, context_room: int | None = None) -> li
         lines = longer
         chosen.add(place)
     missing = sum(not row.is_context for place, row in enumerate(rows) if place not in chosen)
-    note = [f"    ... {format_count(missing, 'more step')} (-v shows more)"] if missing else []
+    note = [f"    ... {format_count(missing, 'more step')} ({name_verbose()} shows more)"] if missing else []
     return [*lines, *ending, *note]
 
 

@@ -46,8 +46,8 @@ from collections.abc import Sequence
 
 from ...history import Operation, Outcome, Value, call_text, render
 from ...models.registers import CasRegister
-from .register import INVOKED_LATER, NEVER_WRITTEN, Zone, Zones, overlap
-from .result import NEVER, NONE, Conflict, returned
+from .register import Zone, Zones, overlap
+from .result import NEVER, NONE, Conflict, Note, note_unwritten, returned
 from .unwritten_values import unwritten_value_conflict
 
 __all__ = ["conflict"]
@@ -181,7 +181,7 @@ class _ValueChains:
                 if source == initial:
                     why = f"{_name_swaps(both)} replaced {render(source)}, which was there in the beginning only"
                 elif source not in writers:
-                    why = f"{NEVER_WRITTEN} {render(source)}"
+                    why = note_unwritten(source)
                 return self._build_conflict(
                     [*both, *(one for each in both for one in self._proof_of_effect(_expected_and_new(each)[1]))], why, source
                 )
@@ -319,10 +319,10 @@ class _ValueChains:
         if values[place] in self.writers and self.writers[values[place]].function == "cas":
             initial = _expected_and_new(self.writers[values[place]])[0]
         if len(between) == 1 and late is between[0]:
-            why = f"{render(value)} was read before its {late.function} {INVOKED_LATER}"
+            why = Note(f"{render(value)} was read before its {late.function} was invoked")
         else:
             what = f"read of {render(values[place])}" if late.function == "read" else call_text(late.function, late.argument)
-            why = f"{render(value)} came after {render(values[place])}, but was there before {late.who}'s {what} {INVOKED_LATER}"
+            why = Note(f"{render(value)} came after {render(values[place])}, but was there before {late.who}'s {what} was invoked")
         return self._build_conflict([*between, late, early], why, initial)
 
     def _unreachable_conflict(self, heads: Sequence[Value]) -> Conflict:

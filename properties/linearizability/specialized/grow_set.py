@@ -25,8 +25,7 @@ from collections.abc import Iterator, Sequence
 from ...history import Operation, Value, render
 from ...models.sets import GrowSet, elements_of, first_repeated_element
 from ...specification import SpecificationError
-from .register import INVOKED_LATER
-from .result import NEVER_ADDED, NONE, Conflict, returned
+from .result import NONE, Conflict, Note, note_unwritten, returned
 
 __all__ = ["conflict"]
 
@@ -82,7 +81,7 @@ class _GrowSetChecker:
                 continue
             for element in fresh:
                 if element not in self.adds:
-                    return self._build_conflict((read,), NEVER_ADDED.format(render(element)), element)
+                    return self._build_conflict((read,), note_unwritten(element, "nobody added {}"), element)
             segments.append([self.adds[element] for element in fresh])
             segments.append([read])
             for element in fresh:
@@ -116,7 +115,7 @@ class _GrowSetChecker:
             why = f"a read shows {render(late.argument)} and not {render(early.argument)}, which was there first"
             return self._build_conflict((early, late, read), why, late.argument, early.argument)
         if late.function == "add":
-            return self._build_conflict((late, early), f"{render(late.argument)} was read before its add {INVOKED_LATER}", late.argument)
+            return self._build_conflict((late, early), Note(f"{render(late.argument)} was read before its add was invoked"), late.argument)
         return self._lost_element_conflict(early.argument if early.function == "add" else _extra_element(early, late))
 
     def _incomparable_reads_conflict(self, one: Operation, other: Operation) -> Conflict:

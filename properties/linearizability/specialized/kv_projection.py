@@ -20,8 +20,8 @@ from typing import NamedTuple
 from ...history import Operation, Value, render
 from ...models.kv import KeyValue
 from ...specification import Call, Impossible, Refusal, Specification, State
-from .register import INVOKED_LATER, NEVER_WRITTEN_TO_KEY, Zone
-from .result import Conflict, returned
+from .register import Zone
+from .result import Conflict, Note, note_unwritten, returned
 
 __all__ = ["KeyConflictBuilder", "ProjectedKey", "split_into_writes"]
 
@@ -193,7 +193,9 @@ class KeyConflictBuilder:
         if rest == "" and (texts or missing == ""):
             return None
         good = self._find_writers(*(texts or self._last_put_before(get)))
-        return self._impossible_value_conflict((*(good if len(good) <= SHORT else ()), get), NEVER_WRITTEN_TO_KEY.format(render(rest)))
+        return self._impossible_value_conflict(
+            (*(good if len(good) <= SHORT else ()), get), note_unwritten(rest, "nobody wrote {} to this key")
+        )
 
     def _divergence_conflict(self, one: _Chain, other: _Chain) -> Conflict:
         """Build the conflict for two chains that diverge, or that contain the same append."""
@@ -241,8 +243,8 @@ class KeyConflictBuilder:
             text = chain.texts[before - 1]
             if early.function == "get":
                 current = self._last_put_before(early)
-                why = f"{render(text)} was there before its {late.function} {INVOKED_LATER}"
-                return self._build_conflict([*self._find_writers(*current), late, early], [*current, text], why)
+                note = Note(f"{render(text)} was there before its {late.function} was invoked")
+                return self._build_conflict([*self._find_writers(*current), late, early], [*current, text], note)
             newer = chain.texts[after - 1]
             why = f"a get shows {render(text)} before {render(newer)}, which was there first"
             return self._build_conflict([early, late, chain.longest], [text, newer], why)

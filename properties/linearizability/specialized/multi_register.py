@@ -10,8 +10,7 @@ from collections.abc import Iterator, Sequence
 
 from ...history import FAIL, Operation, Value, render
 from ...models.registers import UNKNOWN, MultiRegister
-from .register import NEVER_WRITTEN
-from .result import Conflict, returned
+from .result import Conflict, Note, returned
 
 __all__ = ["conflict", "find_unwritten_reads"]
 
@@ -28,16 +27,16 @@ def conflict(specification: MultiRegister, operations: Sequence[Operation]) -> C
     found: dict[Value, tuple[Value, Operation]] = {}
     for one, key, value in find_unwritten_reads(specification, operations):
         known = begins.get(key, specification.initial_value)
-        why = f"{NEVER_WRITTEN} {render(value)} to {render(key)}"
+        why = Note(f"nobody wrote {render(value)} to {render(key)}")
         if known is not UNKNOWN:
             if known == value:
                 continue
             others = tuple((other, held) for other, held in _iterate_accesses(specification, one, READS) if other != key)
             return Conflict((one,), why, MultiRegister(((key, known), *others)))
-        why += ", so it can only have been there at the beginning"
+        why = Note(f"{why}, so it can only have been there at the beginning")
         before, witness = found.setdefault(key, (value, one))
         if before != value:
-            return Conflict((witness, one), f"{NEVER_WRITTEN} {render(before)} or {render(value)} to {render(key)}")
+            return Conflict((witness, one), Note(f"nobody wrote {render(before)} or {render(value)} to {render(key)}"))
         if key in overwritten and returned(overwritten[key]) < one.invoked:
             return Conflict((overwritten[key], one), why)
     return None

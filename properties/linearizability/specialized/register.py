@@ -29,12 +29,9 @@ from ...history import Operation, Outcome, Value, render
 from ...models.independent import Independent
 from ...models.registers import CasRegister, Register
 from ...specification import Specification
-from .result import NEVER, NONE, Conflict, returned
+from .result import NEVER, NONE, Conflict, Note, note_unwritten, returned
 
 __all__ = [
-    "INVOKED_LATER",
-    "NEVER_WRITTEN",
-    "NEVER_WRITTEN_TO_KEY",
     "Conflict",
     "Zone",
     "Zones",
@@ -42,13 +39,6 @@ __all__ = [
     "conflict",
     "overlap",
 ]
-
-NEVER_WRITTEN = "nobody wrote"
-NEVER_WRITTEN_TO_KEY = NEVER_WRITTEN + " {} to this key"
-"""The start of the reason for a read of a value that was never written."""
-
-INVOKED_LATER = "was invoked"
-"""The end of the reason for a read that returned before its write began."""
 
 BEGINNING = -1
 """The event index at which the initial value counts as written."""
@@ -146,10 +136,10 @@ def _explain_early_read(operations: Sequence[Operation], values: Sequence[Value]
     if NEVER in written:
         value = values[written.index(NEVER)]
         seen = _index_reads_by_value(operations, value)[value][0]
-        return add_context_writes(Conflict((seen,), f"{NEVER_WRITTEN} {render(value)}"), writes)
+        return add_context_writes(Conflict((seen,), note_unwritten(value)), writes)
     value = next(value for value, end, called in zip(values, first, written, strict=True) if end < called)
     early = min(_index_reads_by_value(operations, value)[value], key=returned)
-    return add_context_writes(Conflict((writes[value], early), f"{render(value)} was read before its write {INVOKED_LATER}"), writes)
+    return add_context_writes(Conflict((writes[value], early), Note(f"{render(value)} was read before its write was invoked")), writes)
 
 
 def overlap(zones: Zones) -> tuple[Zone, Zone, str] | None:

@@ -13,7 +13,7 @@ from ...history import Operation, render
 from ...models.queues import Container
 from ...models.unordered_queue import UnorderedQueue
 from .queue_matching import QueueMatcher
-from .result import NEVER_PUT, Conflict
+from .result import Conflict, note_unwritten
 from .value_projection import Values, are_container_operations
 
 __all__ = ["refute_by_projection"]
@@ -30,7 +30,7 @@ def refute_by_projection(
         alone = values.project_onto(value)
         if QueueMatcher(specification, alone).search() is False:
             there = any(one.function in specification.puts for one in alone)
-            why = f"{render(value)} was taken more often than it was there" if there else NEVER_PUT.format(render(value))
+            why = f"{render(value)} was taken more often than it was there" if there else note_unwritten(value, "nobody put {} in")
             return Conflict(tuple(alone), why)
     found = decide(specification, values.project_onto_unique())
     return found if found and found.operations else None

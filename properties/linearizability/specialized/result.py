@@ -2,19 +2,35 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from typing import NamedTuple, Self
 
-from ...history import Operation
+from ...history import Operation, Value, render
 from ...specification import Specification
 from ..search import PartialLinearization
 
-__all__ = ["NEVER", "NEVER_ADDED", "NEVER_PUT", "NONE", "Conflict", "returned"]
+__all__ = ["NEVER", "NONE", "Conflict", "Note", "note_unwritten", "returned"]
 
 NEVER = 1 << 62
 """The return time of a pending operation, later than every event.  It is an integer because integers compare fastest."""
 
-NEVER_PUT, NEVER_ADDED = "nobody put {} in", "nobody added {}"
-"""The reasons for observing a value that was never inserted into a container, or never added to a set."""
+
+class Note(str):
+    """A reason that rests on a write which is missing or began too late.  No order can show that, so an explanation always has it."""
+
+    __slots__ = ("unwritten",)
+    unwritten: str
+    """The rendered value that no operation wrote, or ""."""
+
+    def __new__(cls, text: str, unwritten: str = "") -> Self:
+        """Create the note."""
+        note = super().__new__(cls, text)
+        note.unwritten = unwritten
+        return note
+
+
+def note_unwritten(value: Value, template: str = "nobody wrote {}") -> Note:
+    """Return the reason for observing a value that no operation wrote."""
+    return Note(template.format(render(value)), render(value))
 
 
 class Conflict(NamedTuple):

@@ -23,7 +23,7 @@ from collections.abc import Sequence
 
 from ...history import Operation, Value, render
 from ...models.sets import Set, answer_of
-from .result import NEVER, NEVER_ADDED, NONE, Conflict, returned
+from .result import NEVER, NONE, Conflict, note_unwritten, returned
 
 __all__ = ["conflict"]
 
@@ -124,7 +124,7 @@ def _check_element(operations: Sequence[Operation]) -> Conflict | None:
     certain = remove is not None and answer_of(remove) is True
     if add is None:
         witness = present[0] if present else remove if certain else None
-        return None if witness is None else Conflict((witness,), NEVER_ADDED.format(render(witness.argument)))
+        return None if witness is None else Conflict((witness,), note_unwritten(witness.argument, "nobody added {}"))
     if add.completed is None and not present and not certain:
         return None
     ways = [_check_phases(add, remove, present, absent)]

@@ -10,11 +10,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from ...history import FAIL, OK, Operation, Value, render
+from ...history import FAIL, OK, Operation, Value
 from ...models.registers import CasRegister, Register
 from ...specification import Specification
-from .register import NEVER_WRITTEN
-from .result import Conflict, returned
+from .result import Conflict, note_unwritten, returned
 
 __all__ = ["find_unwritten_value", "unwritten_value_conflict"]
 
@@ -37,7 +36,7 @@ def unwritten_value_conflict(
     """Build the conflict for `members[0]`, which observed an unwritten value.  The last earlier write gives context."""
     changes = [one for one in operations if (one.function == "write" or _is_successful_cas(one)) and one not in members]
     before = [one for one in changes if returned(one) < members[0].invoked]
-    last, why = max(before, key=returned, default=None), f"{NEVER_WRITTEN} {render(value)}"
+    last, why = max(before, key=returned, default=None), note_unwritten(value)
     if last is None or last.function == "write":
         return Conflict(members if last is None else (last, *members), why)
     assert isinstance(last.argument, tuple)

@@ -24,7 +24,7 @@ from typing import NamedTuple, TypeAlias
 from ...history import Operation, Value, render
 from ...models.queues import Container
 from ...models.unordered_queue import UnorderedQueue
-from .result import NEVER, NEVER_PUT, Conflict
+from .result import NEVER, Conflict, note_unwritten
 
 __all__ = ["Lifetimes", "empty_conflict", "find_gaps", "find_minimal_cover", "lifetimes"]
 
@@ -140,7 +140,7 @@ def lifetimes(specification: Container | UnorderedQueue, operations: Sequence[Op
         return lifetimes(specification, sorted(operations, key=lambda one: one.invoked))
     for at in early:
         if takes[at].result not in places:
-            return Conflict((takes[at],), NEVER_PUT.format(render(takes[at].result)))
+            return Conflict((takes[at],), note_unwritten(takes[at].result, "nobody put {} in"))
         order[at] = places[takes[at].result]
     stays = bytearray(b"\1") * len(puts)
     for place in order:

@@ -8,6 +8,7 @@ from math import inf
 from msgspec.structs import replace
 
 from ....properties.history import Complete, Incident
+from ....report.commands import name_shrink
 from ....report.failures.actions import RowLimit, add_actions
 from ....report.failures.story import Story
 from ....report.failures.story_connections import drop_wake_ups
@@ -42,7 +43,7 @@ _TRIALS = 8
 
 _DIFFERED = "differed; `killpoint determinism FILE` finds the difference"
 _ONLY_EVENTS = "Only events are shown, because a second run of the schedule {}."
-_TOO_LONG = f"Only events are shown, because the run has more than {_LONGEST:,} of them; run `killpoint shrink` first."
+_TOO_LONG = f"Only events are shown, because the run has more than {_LONGEST:,} of them; run {{}} first."
 _STOPPED = "Only events are shown, because the explanation was stopped early; `killpoint replay FILE` shows more."
 _OTHER_RUN = "The steps are from a second run of the schedule, which {} but violates the same property."
 _OTHER_PLACES = "The source lines above are from a second run of the schedule, which {}."
@@ -58,7 +59,7 @@ def build_story(record: Record, scenario: type[Scenario], stop: Callable[[], boo
     if record.failure is None or not record.digest:
         return add_actions(record, Story(), limit)
     is_long = (len(record.trace) if record.trace else record.statistics.events) > _LONGEST
-    found, traced, notes = Story(), None, [_TOO_LONG] if is_long else []
+    found, traced, notes = Story(), None, [_TOO_LONG.format(name_shrink())] if is_long else []
     recorder = None if stop() else trace_run(record, scenario, _find_end(record), stop, has_variables=not is_long)
     again = None if recorder is None else recorder.table.record
     if stop() and not is_long:

@@ -88,7 +88,7 @@ def list_messages(context: Context, *, has_requests: bool) -> Iterator[StoryRow]
         if segment is not None and (is_bare(segment) or isinstance(segment, ServerSegment)):
             continue
         text = f"{'does not receive' if flight.why else 'receives'} {flight.sender}'s {describe_message(send)}"
-        outcome = f"({flight.irregular})" if flight.irregular else ""
+        outcome = f"({flight.describe_irregular()})" if flight.irregular else ""
         if flight.why:
             outcome = describe_loss([flight.why])
         yield StoryRow(end.time, end.index, str(end.host), "message", text, outcome=outcome, events=(end.index,), cause=send.index)

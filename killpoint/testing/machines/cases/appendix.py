@@ -7,6 +7,7 @@ from contextlib import suppress
 
 import hypothesis
 
+from ....report.cells import is_interactive
 from ....sim.base.run_options import UNPROBED
 from ....sim.engines.debugging import ignoring_breakpoints
 from ....sim.record import Record
@@ -36,7 +37,8 @@ def complete_report(failed: PropertyFailedError, config: Config) -> BaseExceptio
         return failed
     lines, notes = _replay(record, source)
     if len(lines) > _LONGEST_PROGRAM and not config.options.verbose:
-        lines = [f"# {len(lines):,} lines: replay the file with pytest -v"]
+        remedy = "run the test again with KILLPOINT_VERBOSE=1" if is_interactive() else "replay the file with pytest -v"
+        lines = [f"# {len(lines):,} lines: {remedy}"]
     attach_notes(failed, lines, "Program:")
     attach_blob(failed, config)
     if record.schedule.machine is not None:
