@@ -137,9 +137,9 @@ def test_a_secret_of_the_environment_is_not_saved(killpoint, monkeypatch):
 def test_machines_and_marked_tests_print_commands_that_repeat_their_doubts():
     Path("test_shop.py").write_text(TESTS)
     ended = execute("pytest", "--killpoint-examples=3", "--killpoint-seed=1")
-    assert ended.returncode == 0, ended.stdout
-    found = re.findall(r"(\[[a-z-]+\]): (test_shop.py::\w+): .*\n    Replay: killpoint replay (.*)", ended.stdout)
-    tests = {test: (code, path) for code, test, path in found}
+    assert "2 failed, 1 passed" in ended.stdout
+    found = re.findall(r"(\[[a-z-]+\]): .*\n    Replay: killpoint replay (.killpoint/doubts/(\w+)-.*)", ended.stdout)
+    tests = {f"test_shop.py::{name}": (code, path) for code, path, name in found}
     assert len(tests) == 3, ended.stdout
     for test, (code, path) in tests.items():
         assert code in execute("killpoint", "replay", path).stdout

@@ -86,3 +86,22 @@ def test_an_overview_ends_after_a_few_failed_probes():
         return ask(Request("errors", **period), HANG, Stuck, lambda: None)[1].rows[0].count
 
     assert 3 < count_timeouts() < 7 < count_timeouts(until=20)
+
+
+def test_a_saved_hang_names_the_calls_of_its_evidence(tmp_path):
+    record = run(HANG, Stuck)
+    saved = codec.read(save(record, Stuck, tmp_path, "hang"), Stuck).failure
+    assert saved.stalled_calls == record.failure.evidence.operations == (1, 2)
+
+
+def test_a_trace_ends_with_the_first_failed_probe():
+    rows = ask(Request("trace"), HANG, Stuck, lambda: None)[1].rows
+    calls = [(row.text, row.operation) for row in rows if row.kind == "call"]
+    assert calls == [("ping()", 1), ("ping()", 2), ("ping() in the check for hangs", None)]
+    assert (rows[-1].kind, rows[-1].outcome) == ("request", "no answer")
+
+
+def test_traffic_names_the_call_or_request_that_caused_each_message():
+    answer = ask(Request("traffic", until=0.2), HANG, Stuck, lambda: None)[1]
+    invoke, request = (next(event.index for event in answer.record.trace if event.kind == kind) for kind in ("invoke", "send"))
+    assert [(row.sender, row.cause) for row in answer.rows] == [("c1", invoke), ("n1", request)]
