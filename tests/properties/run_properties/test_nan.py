@@ -9,6 +9,7 @@ from killpoint.properties import (
     Durable,
     Incident,
     Invoke,
+    NoDuplicates,
     Observe,
     Outcome,
     SetFinal,
@@ -48,3 +49,10 @@ def test_two_nans_are_an_error_but_one_beside_a_number_is_a_violation(prop):
     with pytest.raises(ValueError, match=r"holds NaN.*record it as a string"):
         verdict_of(prop, observe(make_reading(), make_reading()))
     assert verdict_of(prop, observe(make_reading(), make_reading(7))).status is Status.INVALID
+
+
+@pytest.mark.parametrize("prop", [NoDuplicates("read"), NoDuplicates("read", across=True)])
+@pytest.mark.parametrize(("other", "status"), [("boiler", Status.INVALID), ("pump", Status.VALID)])
+def test_the_copy_of_an_item_with_a_nan_is_a_duplicate(prop, other, status):
+    found = make_reading(), (other, float("nan"))
+    assert verdict_of(prop, store_and_read("add", "read", 1, found)).status is status
