@@ -711,7 +711,8 @@ class RecordsLinearizable:
     """Each record is a linearizable register that counts its versions.
 
     A transaction counts as one write to each record that it changed.  A scan or a replay counts as one read of each record.  The verdict
-    and its evidence are those of `Linearizable(VersionedRegister())` for the first record that does not pass.  Cost: log-linear.
+    and its evidence are those of `Linearizable(VersionedRegister())` for the first record that does not pass.  Writes return no version,
+    so it takes a search.
     """
 
     name: str = "RecordsLinearizable"

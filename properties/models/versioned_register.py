@@ -6,10 +6,13 @@ even if values repeat.  A lost update is found even if another client wrote the 
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import cast
 
 from ..history import Operation, Outcome, Value, render
-from ..specification import ArgumentError, Call, Impossible, Refusal, SpecificationError, State, UnknownFunctionError
+from ..specification import ArgumentError, Call, Impossible, Refusal, Specification, SpecificationError, State, UnknownFunctionError
 from .attempts import AttemptModel
 
 __all__ = ["VersionedRegister"]
@@ -71,6 +74,10 @@ class VersionedRegister(AttemptModel):
             return False
         return returned_version is None or state[0] < (returned_version if call.function == "read" else returned_version - 1)
 
+    def in_hindsight(self, operations: Sequence[Operation]) -> Specification:
+        """Return a register that knows which writes the reads have seen.  A subclass may have other rules, so it gets no such help."""
+        return _foresee(self, operations) if type(self) is VersionedRegister else self
+
     def pure(self, call: Call) -> bool:
         """Return True for reads and rejected compare-and-sets."""
         return call.function == "read" or call.outcome is Outcome.FAIL
@@ -90,3 +97,65 @@ class VersionedRegister(AttemptModel):
         if call.function == "read" and result is not None:
             raise SpecificationError(f"{self.name}: read returns (version, value), not {render(result)}")
         return None, None
+
+
+@dataclass(frozen=True)
+class _ForeseenRegister(VersionedRegister):
+    """A register for one history.  If its changes return no version, a search would otherwise try each subset of the pending writes.
+
+    Its state is the register's, with the number of `fillers` that have taken effect.
+
+    Attributes:
+        values: The value that a read has shown for a version.
+        versions: The version at which a read has shown a value that only one change wrote.
+        fillers: The values of the pending writes that no call observes, in order of invocation.  Such a write only raises the version,
+            so an earlier one can always take the place of a later one.
+        observed: The values that a read returns or a cas expects.
+    """
+
+    values: Mapping[int, Value] = field(default_factory=dict, compare=False)
+    versions: Mapping[Value, int] = field(default_factory=dict, compare=False)
+    fillers: tuple[Value, ...] = ()
+    observed: frozenset[Value] = frozenset()
+
+    @property
+    def initial(self) -> State:
+        return self.begins, 0
+
+    def step(self, state: State, call: Call) -> State | Refusal:
+        register, used = cast("tuple[tuple[int, Value], int]", state)
+        following = super().step(register, call)
+        if isinstance(following, Refusal):
+            return following
+        if following == register:
+            return state
+        version, value = cast("tuple[int, Value]", following)
+        if self.values.get(version, value) != value or self.versions.get(value, version) != version:
+            return Refusal("a read contradicts {} as version {}", value, version)
+        if call.function != "write" or call.known or value in self.observed:
+            return following, used
+        if self.fillers[used : used + 1] != (value,):
+            return Refusal("an earlier write can take the place of {}", value)
+        return following, used + 1
+
+    def may_enable(self, state: State, call: Call, other: Call) -> bool:
+        register, _ = cast("tuple[State, int]", state)
+        return super().may_enable(register, call, other)
+
+    def in_hindsight(self, operations: Sequence[Operation]) -> Specification:  # noqa: ARG002  # part of the protocol
+        return self
+
+
+def _foresee(register: VersionedRegister, operations: Sequence[Operation]) -> VersionedRegister:
+    """Return the register for a history, or `register` itself if the history has a malformed cas."""
+    swaps = [one.argument for one in operations if one.function == "cas"]
+    if not all(isinstance(pair, tuple) and len(pair) == 2 for pair in swaps):
+        return register
+    writes = [one for one in operations if one.function == "write"]
+    reads = [register.answer(one) for one in operations if one.function == "read" and one.ok]
+    observed = frozenset([*(value for _, value in reads), *(expected for expected, _ in swaps)])
+    writers = Counter([register.begins[1], *(one.argument for one in writes), *(new for _, new in swaps)])
+    values = {version: value for version, value in reads if version is not None}
+    versions = {value: version for version, value in values.items() if writers[value] == 1}
+    fillers = tuple(one.argument for one in writes if one.pending and one.argument not in observed)
+    return _ForeseenRegister(register.begins, values, versions, fillers, observed)
