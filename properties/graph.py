@@ -30,6 +30,7 @@ from typing import TYPE_CHECKING, Literal, TypeAlias
 from ._support.unmasked_files import write_unmasked
 from .graph_events import TraceEventLike, describe_event, history_events
 from .history import History, Operation, Value
+from .values.nan import equate_nan
 
 if TYPE_CHECKING:
     import networkx as nx
@@ -209,11 +210,12 @@ def list_evidence_nodes(verdict: Verdict | None) -> list[Node]:
 
 def duplicates(graph: HistoryGraph, select: Callable[[Operation], Iterable[Value] | None]) -> dict[Value, list[int]]:
     """Return the items that `select` yields more than once, each with the ids of the operations that contain it."""
-    found: dict[Value, list[int]] = {}
+    found: dict[Value, tuple[Value, list[int]]] = {}
     for operation in operations_of(graph):
         for item in select(operation) or ():
-            found.setdefault(item, []).append(operation.id)
-    return {item: sources for item, sources in found.items() if len(sources) > 1}
+            _, sources = found.setdefault(equate_nan(item), (item, []))
+            sources.append(operation.id)
+    return {item: sources for item, sources in found.values() if len(sources) > 1}
 
 
 def _pair_reads_with_writes(operations: Sequence[Operation], write: str, read: str) -> Iterator[tuple[Operation, Operation]]:

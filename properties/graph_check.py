@@ -18,6 +18,7 @@ from .history import History, Operation, Value, render
 from .invariants.safety import NoDuplicates
 from .invariants.selectors import results_of
 from .linearizability.checker import Linearizable
+from .values.nan import equate_nan
 from .verdict import Evidence, Property, Status, Verdict, select_for
 
 __all__ = ["GraphCheck", "check_on_graph", "find_duplicate"]
@@ -152,6 +153,6 @@ def _find_duplicate_observations(graph: HistoryGraph, key: str) -> Iterator[tupl
         items = event.detail.get(key) if event.kind == "observe" else None
         seen = set()
         for item in items if isinstance(items, tuple) else ():
-            if item in seen:
+            if equate_nan(item) in seen:
                 yield item, ("event", event.index), ("event", event.index)
-            seen.add(item)
+            seen.add(equate_nan(item))

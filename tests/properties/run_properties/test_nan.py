@@ -7,6 +7,7 @@ from killpoint.properties import (
     Complete,
     Converges,
     Durable,
+    History,
     Incident,
     Invoke,
     NoDuplicates,
@@ -18,6 +19,7 @@ from killpoint.properties import (
     TotalQueue,
     verdict_of,
 )
+from killpoint.properties.graph_check import check_on_graph
 
 
 def make_reading(number="nan"):
@@ -56,3 +58,10 @@ def test_two_nans_are_an_error_but_one_beside_a_number_is_a_violation(prop):
 def test_the_copy_of_an_item_with_a_nan_is_a_duplicate(prop, other, status):
     found = make_reading(), (other, float("nan"))
     assert verdict_of(prop, store_and_read("add", "read", 1, found)).status is status
+
+
+@pytest.mark.parametrize("prop", [NoDuplicates("read"), NoDuplicates("read", across=True), NoDuplicates(observed="state")])
+def test_the_graph_confirms_the_copy_of_an_item_with_a_nan(prop):
+    found = make_reading(), make_reading()
+    history = History(observe(found) if prop.observed else store_and_read("add", "read", 1, found))
+    assert check_on_graph(verdict_of(prop, history), [prop], history).status == "confirmed"
