@@ -54,8 +54,10 @@ def run(options: Namespace) -> int:
 
     options.heartbeat.begin("replaying the schedule")
     request = Request(**{each.name: getattr(options, each.name) for each in fields(Request)})
+    stalled_at = None if saved is None else saved.stalled_at
+    has_hung = saved is not None and saved.property == "NoHang"
     with Interruptible() as interrupt, abandon_runs(interrupt):
-        request, answer = ask(request, schedule, scenario, tell, has_run=False, stalled_at=saved.stalled_at if saved else None)
+        request, answer = ask(request, schedule, scenario, tell, has_run=False, stalled_at=stalled_at, has_hung=has_hung)
     if interrupt:
         return INTERRUPTED
     if options.json:

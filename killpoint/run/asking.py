@@ -55,6 +55,7 @@ _TRACE_ROWS = 200
 _MOST_FAILURES = 3
 """The further failed probes that end an overview of a stall.  A question with a subject sees more, since the subject may get stuck later."""
 _MILLISECOND_ROUNDING, _MICROSECOND_ROUNDING = 5.00001e-4, 5.01e-7
+_OTHER_PROBES = "The system answered these probes.  The stall may need a rerun with other probes, which a question does not make."
 
 
 @dataclass(frozen=True)
@@ -81,10 +82,12 @@ def ask(
     *,
     has_run: bool = True,
     stalled_at: float | None = None,
+    has_hung: bool = False,
 ) -> tuple[Request, Answer]:
     """Return the request with a host and a period in place of its row, and the masked answer.  Only a row needs the story from `tell`.
 
     `has_run` is False if this process has not run the schedule yet.  `stalled_at` is the time at which its stall began.
+    `has_hung` is True if the original run has failed `NoHang`.
 
     Raises:
         QuestionError: The request is malformed, or names something that the run lacks.
@@ -115,7 +118,17 @@ def ask(
         answer = _replay(question, schedule, scenario, Horizon(until=inf), has_run=has_run)  # the subject may occur later
     if answer.record is not None:
         note_run_secrets(answer.record)
-    return request, replace(answer, rows=mask_rows(answer.rows), notes=(*notes, *answer.notes))
+    notes += answer.notes
+    if has_hung and horizon.ended is None and _has_recovered(answer.record):
+        notes.append(_OTHER_PROBES)
+    return request, replace(answer, rows=mask_rows(answer.rows), notes=tuple(notes))
+
+
+def _has_recovered(record: Record | None) -> bool:
+    """Return True if a replay has reached its end, and the system has answered its ordinary probes."""
+    if record is None or not record.digest or find_limit(record):
+        return False
+    return record.failure is None and UNJUDGED not in record.doubts
 
 
 def _replay(question: Question, schedule: Schedule, scenario: type[Scenario], horizon: Horizon, *, has_run: bool) -> Answer:

@@ -105,3 +105,32 @@ def test_traffic_names_the_call_or_request_that_caused_each_message():
     answer = ask(Request("traffic", until=0.2), HANG, Stuck, lambda: None)[1]
     invoke, request = (next(event.index for event in answer.record.trace if event.kind == kind) for kind in ("invoke", "send"))
     assert [(row.sender, row.cause) for row in answer.rows] == [("c1", invoke), ("n1", request)]
+
+
+async def serve_after_a_reset(host):
+    is_ready = host.incarnation == 1
+    while True:
+        message = await host.receive()
+        if message.body == "reset":
+            await trio.sleep(0.1)
+            is_ready = True
+        if is_ready:
+            message.reply("done")
+
+
+class NeedsReset(Stuck):
+    hosts = {"n1": serve_after_a_reset}  # noqa: RUF012  # read only
+
+    @operation()
+    async def reset(self, client):
+        await client.request("n1", "reset", timeout=0.5)
+
+
+HIDDEN_HANG = HANG.replace(actions=(Call(0.1, "c1", "ping"), Call(0.25, "c1", "reset"), Inject(0.3, faults.Kill("n1", duration=0.1))))
+
+
+@pytest.mark.parametrize(("schedule", "scenario", "is_answered"), [(HIDDEN_HANG, NeedsReset, True), (HANG, Stuck, False)])
+def test_an_answer_says_if_its_probes_miss_the_stall(schedule, scenario, is_answered):
+    assert run(schedule, scenario).failure.name == "NoHang"
+    notes = ask(Request("traffic"), schedule, scenario, lambda: None, has_hung=True)[1].notes
+    assert any("answered these probes" in note for note in notes) == is_answered
