@@ -165,6 +165,13 @@ def test_a_kill_between_truncation_and_write_is_blamed_on_the_update_in_place(re
 
 
 @pytest.mark.slow
+def test_an_empty_lock_file_gets_a_fact_instead_of_a_fix(reports):
+    main = 'with open("lock", "x"): install("state", "new")\nos.remove("lock")'
+    found = [each for report in reports(main, 'read("lock") is None', keeps=[None]) for each in report.suggestions]
+    assert {(each.fix, each.fact) for each in found} == {("", "The run passes if lock does not exist")}
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("main", "expected"),
     [

@@ -108,5 +108,7 @@ def _make_suggestion(crash: ObservedCrash, path: str, update: Sequence[ObservedD
     renamed = [each.call.paths[0] for each in crash.operations if each.name == "rename"]
     if path in renamed:  # it already is such a temporary file
         return Suggestion("in-place", crash.host, path, first.call.source, problem, "", f"The run passes if {path} is as it was before")
+    if first.creates and not writes:  # it may be meant to stay empty, as a lock file is
+        return Suggestion("in-place", crash.host, path, first.call.source, problem, "", f"The run passes if {path} does not exist")
     fix = f"write a temporary file, fsync it, rename it to {path}, and fsync the directory"
     return Suggestion("in-place", crash.host, path, first.call.source, problem, fix)
