@@ -60,7 +60,9 @@ def reports_forced_timeout(error: BaseException, log: ExpiryLog, time: float) ->
 def _find_handled(error: BaseException) -> BaseException | None:
     """Return the timeout that an error replaces by a `raise`, if a helper or a test of the timeout's own error has chosen that."""
     handled, site = error.__context__, _find_site(error)
-    if not isinstance(handled, _TIMEOUTS) or site is None or isinstance(error, AssertionError):
+    if not isinstance(handled, _TIMEOUTS) or site is None:
+        return None
+    if isinstance(error, (AssertionError, *_TIMEOUTS)):  # a check, or another timeout that the handler has set
         return None
     if not site.is_raise or (_has_passed(handled, site) and not site.tests_only_the_error):
         return None
