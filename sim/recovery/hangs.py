@@ -278,7 +278,7 @@ def _seek_excuses(case: Case, comparison: Comparison) -> tuple[Comparison, list[
 
 
 def _run_control(case: Case, earlier: Comparison, steps: Sequence[Step]) -> tuple[Comparison, list[Probe], bool]:
-    """Take steps in a new control run until it has the errors of the faulty run.  The result is that of `_seek_excuses`."""
+    """Take steps in a new control run until it has the errors of the faulty run.  `_seek_excuses` describes the result."""
 
     def extend(table: Table) -> Comparison:
         return case.compare(earlier.faulty, earlier.control.join(table))

@@ -152,7 +152,7 @@ class Rounds:
         return selected
 
     def call(self, caller: Caller, calls: Sequence[Probe] | Size, until: float = inf, rest: float | None = None) -> Round:
-        """Call one round, but stop at the time `until`.  `rest` is that of `Step`."""
+        """Call one round, but stop at the time `until`.  `Step` describes `rest`."""
         if calls is Size.SHORT:
             return self._call_short(caller, until)
         if calls is Size.LONG:

@@ -25,5 +25,5 @@ def answer_errors(question: Question, schedule: Schedule, scenario: type[Scenari
         cause = flight.list_causes()[0].index
         rows.append(ErrorRow(flight.time, flight.host, flight.name, message, flight.origin, flight.call, handlers, flight.count, cause))
         if len(flight.hosts) > 1:
-            errors.notes.append(f"The count of {flight.name} at {flight.origin} is that of {', '.join(flight.hosts)} together.")
+            errors.notes.append(f"The count of {flight.name} at {flight.origin} covers the hosts {', '.join(flight.hosts)}.")
     return errors.answer(rows, record)

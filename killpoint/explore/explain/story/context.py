@@ -1,4 +1,4 @@
-"""The failing run whose story is told, and the readings of it that several modules need."""
+"""Hold the failing run of a story, and the facts about it that several modules need."""
 
 from __future__ import annotations
 

@@ -185,7 +185,7 @@ class Formatter:
     def list_trees(self, roots: Iterable[Span], start_steps: int, most_steps: int = sys.maxsize, most: float = inf) -> list[TraceRow]:
         """Return the trees of the first roots in the order of time.  No further tree follows once they have `most` causes.
 
-        A start has `start_steps` steps, and not those of its requests.  A call or a request has `most_steps` of its own.
+        A start has `start_steps` steps, without the steps of its requests.  A call or a request has `most_steps` of its own.
         """
         trees: dict[Span, list[TraceRow]] = {}
         for root in roots:
