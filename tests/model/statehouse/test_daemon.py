@@ -152,7 +152,7 @@ def test_a_killed_daemon_restarts_with_all_its_data(tmp_path: Path) -> None:
         running.address(4)
         assert running.end() == 0
         assert running.said[-1] == "statehoused: ended"
-        assert len([line for line in running.said if "restart" in line]) == 3
+        assert len([line for line in running.said if "; restart " in line]) == 3
 
 
 @needs_proc
