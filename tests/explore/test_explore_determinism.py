@@ -75,7 +75,7 @@ def test_leaked_state_of_an_installed_package_is_named(tmp_path: Path, monkeypat
     monkeypatch.syspath_prepend(str(packages))
     found = check_determinism(f"{tmp_path / 'using.py'}:CachedFunction", schedules=12).divergence
     assert found is not None
-    assert [text.partition(":")[0] for text in found.leaked] == ["using.seen", "probing.has_ipv6", "probing.seen"]
+    assert [text.partition(":")[0] for text in found.leaked] == ["using.seen", "probing.seen", "probing.has_ipv6"]
 
 
 @pytest.mark.slow

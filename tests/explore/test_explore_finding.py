@@ -89,8 +89,8 @@ class NeverStarts(Forgetful):
 def test_a_failure_without_actions_is_reported_as_such(tmp_path: Path) -> None:
     done = shrink_and_save(NeverStarts, Shrinker(NeverStarts, search(NeverStarts, seed=1, examples=1)), folder=tmp_path, name="TestIt")
     lines = done.lines()
-    (shrunk,) = [place for place, line in enumerate(lines) if line.startswith("Timeline, from")]
-    assert lines[shrunk - 1] == "    (no action is needed)"
+    (shrunk,) = [place for place, line in enumerate(lines) if line.startswith("Shrunk to an empty schedule")]
+    assert lines[shrunk + 1] == "    (no action is needed)"
 
 
 SHRINKS_FOR_EVER = """
@@ -159,7 +159,7 @@ def test_an_interruption_reports_the_best_schedule_so_far(tmp_path: Path, way: s
     code, _, said = ended_while_shrinking(tmp_path, way, end)
     assert code == exit_code
     assert "interrupted, continue with `killpoint shrink`" in said
-    assert "\nStory" in said
+    assert "\nTimeline, from" in said
     assert "Explaining was interrupted" in said
     (path,) = (tmp_path / ".killpoint").glob("*.json")
     assert not path.name.endswith(UNSHRUNK)
