@@ -143,14 +143,19 @@ def _list_instance_parts(value: Any) -> Iterator[object]:
         yield argument_pool(value)
         return
     yield kind
-    if kind is Command:  # its other attributes are caches
-        yield from (value.identify(), value.roles)
+    if kind is Command:
+        yield from _list_command_parts(value)
     elif issubclass(kind, ProcessProgram):  # the rest is in `describe_start`
         yield {name: each for name, each in vars(value).items() if isinstance(each, str | int | Command)}
     elif any(map(_has_hidden_state, kind.__mro__[:-1])):
         yield from _reduce(value)
     else:
         yield from _list_attributes(value)
+
+
+def _list_command_parts(command: Command) -> Iterator[object]:
+    """Yield the declaration of an app.  Its other attributes are caches."""
+    yield from (command.identify(), command.patterns)
 
 
 def _has_hidden_state(kind: type) -> bool:

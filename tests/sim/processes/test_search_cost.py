@@ -11,6 +11,7 @@ from weakref import WeakKeyDictionary
 
 import pytest
 
+from killpoint import app
 from killpoint.explore import generate
 from killpoint.explore.calibration import RUNS
 from killpoint.explore.campaign.loop import search
@@ -19,6 +20,7 @@ from killpoint.sim.processes import read_cache
 from killpoint.sim.schedule import Inject
 from killpoint.sim.session import run
 from killpoint.sim.trials import measurements
+from killpoint.sim.trials.identity import digest_value
 from killpoint.sim.world import World
 
 pytestmark = pytest.mark.medium
@@ -117,6 +119,13 @@ def measure(project, runs, monkeypatch):
 def test_the_first_five_schedules_cost_eight_runs(runs):
     assert search(importlib.import_module("costly").declare(True), seed=1, examples=5) is None
     assert runs == {"open_trial": 1, "search": 5 + 1, "find_fault_free_failure": 1}  # one finds the injection points
+
+
+def test_an_app_has_a_digest_that_follows_its_patterns(project):
+    patterns = [{}, {"roles": {"leader": "won"}}, {"roles": {"leader": "leads"}}, {"observations": {"leader": "won"}}]
+    digests = [digest_value(app(project / "server.py", **each)) for each in patterns]
+    assert len(set(digests) - {None}) == len(patterns)
+    assert digest_value(app(project / "server.py", **patterns[1])) == digests[1]
 
 
 @pytest.mark.nightly
