@@ -189,7 +189,7 @@ def test_the_simulator_knows_whether_anything_is_unsynced(create, source, expect
 def test_the_report_names_the_missing_sync(create, source, check, fix):
     hosts = {"a": create(f"{source}; print('saved', flush=True)", check)}
     (suggestion,) = explain_crashes(play(hosts, cut()), declare(hosts)).suggestions
-    assert fix in suggestion.fix
+    assert fix in (suggestion.fix or suggestion.fact)  # no rerun can test a setting of SQLite
 
 
 def test_a_writable_folder_of_the_project_is_not_temporary(script):
