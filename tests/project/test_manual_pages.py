@@ -225,7 +225,7 @@ def test_the_questions_of_the_guide_lead_to_the_line_whose_fix_works(paste, shel
     (saved,) = tmp_path.glob(".killpoint/*.json")
     traffic, errors, call = (text.splitlines()[0].removeprefix("$ ").replace("FILE", shlex.quote(str(saved))) for text in questions)
     assert "redis > c1" in shell(traffic).stdout
-    number = re.search(r"raised again at connection.py:851 read_response #(\d+)", shell(errors).stdout)[1]
+    number = re.search(r"raised again at redis/asyncio/connection.py:851 read_response #(\d+)", shell(errors).stdout)[1]
     assert re.search(r"854 +raise", shell(re.sub(r"\d+$", number, call)).stdout)
     module = tmp_path / "site-packages/redis/asyncio/connection.py"
     lines = module.read_text(encoding="utf-8").splitlines(keepends=True)
