@@ -120,6 +120,11 @@ def test_a_fault_that_the_budget_always_holds_back_warns_if_liveness_was_not_che
     assert weigh("fault-over-budget", liveness=["Progress"], properties={"Progress": {"valid": checked}}, **counts) == severity
 
 
+@pytest.mark.parametrize(("schedules", "refused", "severity"), [(20, 15, "unknown"), (20, 14, "warning"), (19, 59, "warning")])
+def test_a_fault_over_the_budget_voids_only_a_search_that_has_drawn_many_budgets(schedules, refused, severity):
+    assert weigh("fault-over-budget", schedules, struck={"pause": {}}, idle={"pause": {"over-budget": refused}}) == severity
+
+
 @pytest.mark.parametrize(
     ("code", "field", "suspect", "harmless", "severity"),
     [

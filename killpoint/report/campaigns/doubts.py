@@ -225,17 +225,19 @@ def _check_budget(counts: Counts, kind: str, injected: int, allowed: int) -> Ite
     if not refused or allowed > counts.ineffective_in_budget.get(kind, 0):
         return
     times = format_count(refused, "time")
+    # The budget is drawn once for each schedule, so a few schedules with many faults prove little.
+    is_often = refused >= _MANY_INJECTIONS and counts.schedules >= SOON
     if not injected:
         message = f"{kind} was always over budget ({times})."
         remedy = "Raise `tolerates`, or use the unlimited budget."
         if kind in ("twin", "disk-rollback", "disk-loss"):
             remedy += "  `max_faulty_hosts` limits it in every run."
-        yield Doubt("fault-over-budget", _weigh(is_beyond_chance=refused >= _MANY_INJECTIONS), message, remedy, kind)
+        yield Doubt("fault-over-budget", _weigh(is_beyond_chance=is_often), message, remedy, kind)
     elif _skips_liveness(counts):
         unless = " or changed nothing" if allowed else ""
         message = f"{kind} was always over budget in quorum-safe runs ({times}){unless}, so liveness was not checked under it."
         may_be_chance = allowed and refused < max(allowed, _MANY_ATTEMPTS)
-        severity = Severity.ADVICE if may_be_chance else _weigh(is_beyond_chance=refused >= _MANY_INJECTIONS and not allowed)
+        severity = Severity.ADVICE if may_be_chance else _weigh(is_beyond_chance=is_often and not allowed)
         yield Doubt("fault-over-budget", severity, message, "Raise `tolerates`.", kind)
 
 
