@@ -95,7 +95,7 @@ install_other_packages() {
     add_packages dev --target "$scratch/old-packages" -r examples/bugs/requirements.txt
     add_packages dev --target "$scratch/old-packages" --no-deps -r examples/bugs/raft-requirements.txt -r examples/bugs/tuf-requirements.txt
     add_packages dev --target "$scratch/loop-plugins" --no-deps pytest-asyncio pytest-trio
-    add_packages dev --target "$scratch/other-plugins" --no-deps freezegun time-machine pytest-django pytest-cov pytest-socket pytest-timeout
+    add_packages dev --target "$scratch/other-plugins/site-packages" --no-deps freezegun time-machine pytest-django pytest-cov pytest-socket pytest-timeout
 }
 
 has_servers() {
@@ -148,7 +148,8 @@ use_everything() {
     use_programs
     need other_packages
     export KILLPOINT_REQUIRE_EXTRAS=1  # a test that lacks a package fails instead of being skipped
-    export KILLPOINT_OLD_PACKAGES=$scratch/old-packages KILLPOINT_LOOP_PLUGINS=$scratch/loop-plugins KILLPOINT_OTHER_PLUGINS=$scratch/other-plugins
+    export KILLPOINT_OLD_PACKAGES=$scratch/old-packages KILLPOINT_LOOP_PLUGINS=$scratch/loop-plugins
+    export KILLPOINT_OTHER_PLUGINS=$scratch/other-plugins/site-packages  # in another folder, they would count as the user's code
     if [ -n "${NIGHTLY:-}" ]; then
         need nightly_programs
         KILLPOINT_GO=$(cat "$scratch/go-commands")

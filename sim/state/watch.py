@@ -190,6 +190,7 @@ class StateWatch:
                     if part.owner is value:
                         part.parent = holder.owner
                     part.variables += holder.variables
+                    part.captor = part.captor or holder.captor
                     yield part, module, depth + 1
 
     def _enter(self, value: Any, path: str, module: str) -> list[Holder]:
@@ -229,6 +230,7 @@ class StateWatch:
                 holders.append(holder)
         for holder in holders:
             holder.parent = function
+            holder.captor = holder.captor or function
         return holders
 
 

@@ -47,7 +47,7 @@ def lose_an_update():
 @pytest.fixture
 def project(pytester, monkeypatch):
     if "KILLPOINT_OTHER_PLUGINS" not in os.environ:
-        pytest.skip("set KILLPOINT_OTHER_PLUGINS to a folder with the packages that .ci/run installs there")
+        pytest.skip("set KILLPOINT_OTHER_PLUGINS to a folder `site-packages` with the packages that .ci/run installs there")
     monkeypatch.setenv("PYTHONPATH", os.environ["KILLPOINT_OTHER_PLUGINS"], prepend=os.pathsep)
     monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
     pytester.makeini(f"[pytest]\npythonpath = .\naddopts = {' '.join(f'-p {name}' for name in PLUGINS)}\n")
@@ -183,6 +183,7 @@ def main(host):
 
 class One(Scenario):
     hosts = dict(one=main)
+    waive = ["shared-state"]
 
 with Cluster(One) as cluster:
     cluster.advance(1)

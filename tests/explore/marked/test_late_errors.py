@@ -83,3 +83,44 @@ def test_a_filled_cache_only_warns_and_changed_state_fails(pytester):
     result.assert_outcomes(passed=1, failed=1)
     assert "unknown [shared-state]: It changes `test_shop.SEEN`" in result.stdout.str()
     assert "warning [shared-state]: test_shop.py::test_cache" in result.stdout.str()
+
+
+DECORATOR = """
+import functools
+
+def counting(function):
+    calls = []
+    @functools.wraps(function)
+    def wrapper():
+        calls.append(1)
+        function()
+    return wrapper
+"""
+
+DECORATED = """
+import pytest
+from counted import counting
+
+def remembering():
+    seen = []
+    def test():
+        seen.append(1)
+    return test
+
+@pytest.mark.killpoint(examples=3)
+@counting
+def test_plain():
+    pass
+
+test_own_state = pytest.mark.killpoint(examples=3)(counting(remembering()))
+"""
+
+
+@pytest.mark.parametrize(("folder", "failed"), [("site-packages", 1), ("own", 2)])
+def test_the_state_of_an_installed_decorator_only_warns(pytester, monkeypatch, folder, failed):
+    (pytester.mkdir(folder) / "counted.py").write_text(DECORATOR)
+    monkeypatch.setenv("PYTHONPATH", str(pytester.path / folder))
+    pytester.makepyfile(test_shop=DECORATED)
+    result = pytester.runpytest_subprocess()
+    result.assert_outcomes(passed=2 - failed, failed=failed)
+    result.stdout.fnmatch_lines(["FAILED test_shop.py::test_own_state*"])
