@@ -98,6 +98,13 @@ def search(machine, tmp_path, examples=20, steps=50, print_blob=False, **options
     return chosen.notes
 
 
+@pytest.fixture
+def waived_repetition(monkeypatch):
+    """Waive `rule-not-repeated`, so that a failure which is taken for one would be discarded."""
+    for scenario in (Saver.scenario, Loser.scenario):
+        monkeypatch.setattr(scenario, "waive", [*scenario.waive, "rule-not-repeated"])
+
+
 @pytest.mark.smoke
 def test_one_kill_inside_a_rule_shows_in_a_later_assertion(tmp_path):
     with pytest.raises(AssertionError, match="coins were lost"):
@@ -201,6 +208,7 @@ def only_aimed(monkeypatch):
 
 
 @pytest.mark.usefixtures("only_aimed")
+@pytest.mark.usefixtures("waived_repetition")
 def test_a_violation_counts_although_a_range_depends_on_the_run(tmp_path):
     class Doubling(Loser):
         @rule(data=st.data())
@@ -213,6 +221,7 @@ def test_a_violation_counts_although_a_range_depends_on_the_run(tmp_path):
 
 
 @pytest.mark.usefixtures("only_aimed")
+@pytest.mark.usefixtures("waived_repetition")
 def test_a_rule_that_sees_the_damage_of_a_fault_within_it_fails(tmp_path):
     class Checking(Loser):
         nothing_is_lost = None
@@ -316,6 +325,7 @@ def test_a_scenario_without_operations_gets_aimed_faults(tmp_path):
 
 
 @pytest.mark.usefixtures("only_aimed")
+@pytest.mark.usefixtures("waived_repetition")
 def test_a_fault_that_an_invariant_meets_at_once_is_not_taken_for_unrepeatable_steps(tmp_path):
     failing = []
 

@@ -387,7 +387,9 @@ def test_a_model_that_misses_the_final_operation_fails_unless_that_is_waived(hol
     with monkeypatch.context() as patch:
         patch.setattr(Modelled.scenario, "waive", [*Modelled.scenario.waive, "invariant-in-recovery:agrees"])
         assert "invariant-in-recovery" in check(Modelled, {"strict": True}, max_examples=4)["waived"]
-    assert "agrees() failed in the recovery phase" in fail(Modelled, max_examples=4)
+    text = fail(Modelled, max_examples=4)
+    assert "agrees() failed in the recovery phase" in text
+    assert "unknown [invariant-in-recovery]" not in text
 
 
 def test_an_invariant_makes_no_call_in_the_recovery_phase():

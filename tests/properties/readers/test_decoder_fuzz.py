@@ -54,7 +54,7 @@ SPICE = [
 READERS: dict[str, tuple[Callable[[io.BufferedReader, str], History], list[bytes]]] = {
     "edn": (read_edn, [EDN, KV, NEWER, OTHERS["edn"]]),
     "log": (read_log, [LOG, OTHERS["porcupine"]]),
-    "json": (read_json, [LINES, OTHERS["elle"], SPANS]),
+    "json": (lambda file, path: read_json(file, file.peek(), path), [LINES, OTHERS["elle"], SPANS]),
     "what lacks something": (read_edn, [ENDS, NAMELESS]),
     "ours": (decode_history, [OURS]),
     "whatever it is": (decode, [EDN, KV, NEWER, LOG, OURS, LINES, SPANS, *OTHERS.values()]),
