@@ -15,7 +15,7 @@ import trio
 
 from ..properties.history import INFO, Value
 from ..sim.scenario import OperationSpec, Scenario
-from ..sim.workload.operations import Ended, call_operation, execute_operation
+from ..sim.workload.operations import TIMEOUT, Ended, call_operation, execute_operation
 from .bridge import wait_until_done
 
 __all__ = ["ClientThreads", "needs_threads"]
@@ -50,7 +50,7 @@ class ClientThreads:
             threading.Thread(target=_call_plain_function, args=(call, future), name=f"killpoint operation {spec.name}", daemon=True).start()
         with trio.move_on_after(timeout):
             await wait_until_done(future)
-        return future.result() if future.done() else (INFO, None, "timed out")
+        return future.result() if future.done() else (INFO, None, TIMEOUT)
 
     def _start_loop(self) -> asyncio.AbstractEventLoop:
         if self._loop is None:

@@ -160,6 +160,7 @@ _GOALS: dict[tuple[str, str], Goal] = {
     ("trio", "sleep_until"): SLEEP,
     ("trio", "sleep_forever"): SLEEP_FOREVER,
     ("trio", "to_thread_run_sync"): Goal("", "waits for a call in a worker thread"),
+    ("killpoint", "sleep_until"): SLEEP,
     ("killpoint", "SimThread.sleep"): SLEEP,
     ("killpoint", "HostThread.sleep"): SLEEP,
     ("killpoint", "SimHost._receive"): _MESSAGE,

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 from ...properties.history import INFO, Operation
 from ..engines.wait_text import WaitText
 from ..engines.waits import JOIN, SLEEP, Wait
+from .operations import TIMEOUT
 from .stuck import describe_call
 
 if TYPE_CHECKING:
@@ -42,7 +43,7 @@ class Awaited:
                     reached[target.name] = target
         del reached[client.name]
         # A call that gives up by itself has only slept between its retries.
-        is_cut_off = call.completed_at is None or str(call.error).startswith("timed out")
+        is_cut_off = call.completed_at is None or call.error == TIMEOUT
         # A call whose connection is refused does not wait, but the stacks of its host show why that host does not listen.
         own = describe_call(client, call.function, sleeps=is_cut_off) if call.outcome is INFO else []
         return own + self._describe(reached.values(), list(reached.values()))

@@ -22,7 +22,7 @@ from ..schedule import Call
 from ..threaded.kept_thread import KeptThread
 from ..world import World
 from .cancelling import Canceller
-from .operations import execute_in_thread, execute_operation, revise_outcome
+from .operations import TIMEOUT, execute_in_thread, execute_operation, revise_outcome
 from .rejections import copy_rejection
 from .shared_clients import serve_together
 from .storms import StormWatch
@@ -230,8 +230,8 @@ class Clients:
                 ended = await execute_operation(self._scenario, spec, host, arguments, limit, is_abandoned, on_rejection)
             if client.machine.handle is not handle:  # the client was killed
                 return
-            if ended[2] == "timed out" and handle is not None and (sender := handle.find_unread_sender(invoke.time)):
-                ended = INFO, None, f"timed out with an unread message from {sender}; answer a request with message.reply(), not send()"
+            if ended[2] == TIMEOUT and handle is not None and (sender := handle.find_unread_sender(invoke.time)):
+                ended = INFO, None, f"{TIMEOUT} with an unread message from {sender}; answer a request with message.reply(), not send()"
             if calls.error_reply is not None and ended[0] is not OK:
                 self.error_replies[invoke.operation] = calls.error_reply
             for doubt in calls.doubts.values():

@@ -19,13 +19,16 @@ from ..scenario import Failed, OperationSpec, Scenario, Unknown
 from ..threaded.kept_thread import KeptThread
 from ..threaded.waiter import calling_thread
 
-__all__ = ["Ended", "call_operation", "execute_in_thread", "execute_operation", "revise_outcome"]
+__all__ = ["TIMEOUT", "Ended", "call_operation", "execute_in_thread", "execute_operation", "revise_outcome"]
 
 Ended = tuple[Outcome, Value, str | None]
 """The outcome of an operation, its result, and the reason if it is not `ok`.  The result of a rejection is its exception's name."""
 
 OnRejection = Callable[[Exception], None] | None
 """A function that gets the exception of a rejection."""
+
+TIMEOUT = "timed out"
+"""The error of a call that a timeout has ended, as histories store it."""
 
 _ABANDONED: Ended = (INFO, None, "a handler was cancelled")
 
@@ -98,7 +101,7 @@ async def execute_in_thread(
         kept.submit(call)
     ended: Ended = await waiter.wait(spec.timeout)
     if ended is TIMED_OUT:
-        return INFO, None, "timed out"
+        return INFO, None, TIMEOUT
     return _ABANDONED if is_abandoned() else ended
 
 
@@ -181,4 +184,4 @@ def _classify(error: Exception) -> Ended:
         return FAIL, None, str(error) or "failed"
     if isinstance(error, Unknown):
         return INFO, None, str(error) or "unknown"
-    return INFO, None, "timed out" if isinstance(error, _UNCERTAIN) else type(error).__name__
+    return INFO, None, TIMEOUT if isinstance(error, _UNCERTAIN) else type(error).__name__

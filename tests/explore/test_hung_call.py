@@ -95,6 +95,39 @@ def test_an_answered_call_has_no_stack_and_a_finished_set_up_is_no_outage():
     assert list_evidence(make_chain("missing"))[1:] == ("no host was down meanwhile",)
 
 
+@pytest.mark.parametrize(("pause", "has_stack"), [(0.1, False), (1000, True)])
+def test_a_sleeping_call_has_a_stack_only_if_its_timeout_ends_it(pause, has_stack):
+    class Retries(Trio):
+        @operation(final=True)
+        async def call(self, _client):
+            await trio.sleep(pause)
+            raise Unknown("timed out after the last attempt")
+
+    assert any("trio.sleep(pause)" in line for line in list_evidence(Retries)) == has_stack
+
+
+def test_a_trio_task_that_sleeps_in_the_background_has_one_line():
+    async def tick():
+        while True:
+            await trio.sleep(0.7)
+
+    async def server(host):
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(tick)
+            await host.receive()
+            await block(host)
+
+    class Ticks(Trio):
+        hosts = {"db": server}  # noqa: RUF012
+
+        @operation(final=True)
+        async def call(self, client):
+            await client.request("db", None, timeout=1)
+
+    [line] = [line for line in list_evidence(Ticks) if line.endswith(".tick") or ".tick " in line or ".tick:" in line]
+    assert line.startswith("db: sleeps at ")
+
+
 def test_other_threads_of_the_client_are_left_out():
     def unrelated():
         threading.Event().wait()
