@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import sys
 import threading
 from collections.abc import Callable
@@ -9,7 +10,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from ...engines.error_log import read_message
-from ...engines.host_errors import REFUSAL_MARK, is_among
+from ...engines.host_errors import REFUSAL_MARK, is_among, unwrap_group
 from ...engines.watchdog import watchdog
 from ...recording.outcomes import Handling
 from .logged_errors import mark_seen
@@ -30,15 +31,14 @@ def run_thread(machine: Machine, public: threading.Thread, run: Callable[[], obj
     except BaseException as error:
         if machine.handle is not handle or watchdog.has_interrupted(world):
             raise
+        is_tolerated = not world.config.threads_must_return and is_among(error, world.errors.tolerated)
         if world.errors.is_closed and not isinstance(error, KeyboardInterrupt):
-            if is_among(error, world.errors.tolerated):
+            if is_tolerated:
                 return
             world.errors.reopen()
-            remedy = f'Join it, or give the marker `tolerated_errors=["{type(error).__name__}"]`.'
-            error.add_note(f"This thread has outlived its test.  {remedy}")
-        if world.config.threads_must_return:
-            raise
-        if REFUSAL_MARK in vars(error) or not is_among(error, world.errors.tolerated):
+            names = json.dumps(list(dict.fromkeys(_list_names(error))), ensure_ascii=False)
+            unwrap_group(error).add_note(f"This thread has outlived its test.  Join it, or give the marker `tolerated_errors={names}`.")
+        if REFUSAL_MARK in vars(error) or not is_tolerated:
             raise
         mark_seen(error)  # the hook may log it
         world.errors.count(Handling.TOLERATED, error)
@@ -48,6 +48,13 @@ def run_thread(machine: Machine, public: threading.Thread, run: Callable[[], obj
     finally:
         if life is not None:
             world.lifetimes.remove_thread(life)
+
+
+def _list_names(error: BaseException) -> list[str]:
+    """Return the name of an exception's type, or those of a group's members."""
+    if isinstance(error, BaseExceptionGroup):
+        return [name for member in error.exceptions for name in _list_names(member)]
+    return [type(error).__name__]
 
 
 def _call_hook(public: threading.Thread, error: BaseException) -> None:
