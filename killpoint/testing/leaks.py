@@ -9,7 +9,7 @@ from functools import cache, partial
 from threading import Event
 from typing import Any
 
-from ..sim.base.frames import is_installed, part_of_importlib
+from ..sim.base.frames import part_of_importlib
 from ..sim.state import Change, StateWatch, is_lazy_import, is_library, is_standard_memo, is_state, is_user_module, list_standard_objects
 from .late_changes import LateChanges
 
@@ -23,12 +23,6 @@ _FLAGS = (Event,)
 
 def _is_application(module: str) -> bool:
     return is_library(module) and is_user_module(module)
-
-
-def _belongs_to_package(change: Change) -> bool:
-    """Return True if a function of an installed package holds the changed object, as the wrapper of a decorator does."""
-    captor = change.holder.captor
-    return captor is not None and is_installed(captor.__code__.co_filename)
 
 
 @cache
@@ -83,6 +77,6 @@ def finding_leaks(shared: Mapping[str, object], on_return: list[Callable[[], Non
     lasting = {change.path for change in changes}
     for change in early:
         if change.path in lasting and type(change.holder.owner) not in _FLAGS:
-            paths[change.path] = paths.get(change.path) or (is_state(change, is_user_module) and not _belongs_to_package(change))
+            paths[change.path] = paths.get(change.path) or (is_state(change, is_user_module) and not change.holder.is_of_decorator)
     known = {(change.path, id(change.new)) for change in early}
     late.add(change for change in changes if (change.path, id(change.new)) not in known)

@@ -9,7 +9,7 @@ import sys
 from collections import OrderedDict, deque
 from collections.abc import Collection, Iterable, Iterator
 from itertools import count
-from types import CellType, FunctionType, MemberDescriptorType, ModuleType
+from types import CellType, MemberDescriptorType, ModuleType
 from typing import Any
 from weakref import WeakKeyDictionary
 
@@ -46,16 +46,16 @@ class Holder:
         saved: The copy.
         parent: The object in which it was found, such as an instance, or a function that has it as a default.
         variables: The names and cells of the free variables in `path`.
-        captor: The last function in `path`, which has captured the object or has it as a default, or None.
+        is_of_decorator: Whether the last function, wrapper or instance of the user's in `path` is installed code.  None if it has none.
     """
 
-    __slots__ = ("captor", "owner", "parent", "path", "saved", "variables")
+    __slots__ = ("is_of_decorator", "owner", "parent", "path", "saved", "variables")
 
     def __init__(self, owner: Any, path: str) -> None:
         self.owner = owner
         self.parent: object = None
         self.variables: tuple[tuple[str, CellType], ...] = ()
-        self.captor: FunctionType | None = None
+        self.is_of_decorator: bool | None = None
         self.path = path
         self.saved = self.read()
 

@@ -11,12 +11,14 @@ import sys
 from builtins import id  # noqa: A004  # its replacement during runs is several times slower
 from collections import deque
 from collections.abc import Callable, Collection, Iterator
+from inspect import getattr_static
 from itertools import chain
 from operator import is_
 from types import CellType, FunctionType, GetSetDescriptorType, MemberDescriptorType, ModuleType
 from typing import Any, NamedTuple
 from weakref import ref
 
+from ..base.frames import is_installed
 from .holders import (
     FROZEN_DICTS,
     MISSING,
@@ -190,7 +192,8 @@ class StateWatch:
                     if part.owner is value:
                         part.parent = holder.owner
                     part.variables += holder.variables
-                    part.captor = part.captor or holder.captor
+                    if part.is_of_decorator is None:
+                        part.is_of_decorator = holder.is_of_decorator
                     yield part, module, depth + 1
 
     def _enter(self, value: Any, path: str, module: str) -> list[Holder]:
@@ -216,6 +219,10 @@ class StateWatch:
         holders = list(create_holders(value, path))
         if holders and type(holders[0]) is FunctionCache and not self._is_watched(str(vars(value).get("__module__"))):
             return []
+        is_own = is_user_module(origin)
+        if is_own or (origin not in _CONTAINERS and _is_wrapper(value)):
+            for holder in holders:
+                holder.is_of_decorator = not is_own
         return holders
 
     def _enter_function(self, function: FunctionType, path: str, module: str) -> list[Holder]:
@@ -230,8 +237,14 @@ class StateWatch:
                 holders.append(holder)
         for holder in holders:
             holder.parent = function
-            holder.captor = holder.captor or function
+            if holder.is_of_decorator is None:
+                holder.is_of_decorator = is_installed(function.__code__.co_filename)
         return holders
+
+
+def _is_wrapper(value: object) -> bool:
+    """Return True for an object that stands for a function, as `functools.update_wrapper` marks it."""
+    return callable(value) and getattr_static(value, "__wrapped__", None) is not None
 
 
 def _may_hold_state(value: Any) -> bool:

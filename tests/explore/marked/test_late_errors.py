@@ -1,5 +1,7 @@
 """A marked test keeps the errors of its late threads, and is never blamed for translating a forced timeout."""
 
+import json
+
 import pytest
 
 pytest_plugins = ["pytester"]
@@ -54,7 +56,7 @@ def test_state():
 """
 
 
-@pytest.mark.parametrize("error", ["AssertionError", "KeyError"])
+@pytest.mark.parametrize("error", ["AssertionError", "KeyError", "BrokenPipeError"])
 @pytest.mark.parametrize("daemon", [False, True])
 def test_the_exception_of_a_thread_that_was_not_joined_fails(pytester, error, daemon):
     pytester.makepyfile(LATE.format(error=error, daemon=daemon, settings=""))
@@ -62,6 +64,16 @@ def test_the_exception_of_a_thread_that_was_not_joined_fails(pytester, error, da
     result.assert_outcomes(failed=1)
     assert "planted" in result.stdout.str()
     assert f'`tolerated_errors=["{error}"]`' in result.stdout.str()
+
+
+@pytest.mark.parametrize("names", [["KeyError"], ["KeyError", "OSError"]])
+def test_the_line_for_a_late_group_of_exceptions_accepts_it(pytester, names):
+    group = f"(lambda text: ExceptionGroup(text, [kind() for kind in [{', '.join(names)}]]))"
+    setting = f"tolerated_errors={json.dumps(names)}"
+    pytester.makepyfile(LATE.format(error=group, daemon=True, settings=""))
+    assert f"`{setting}`" in pytester.runpytest_subprocess().stdout.str()
+    pytester.makepyfile(LATE.format(error=group, daemon=True, settings=setting))
+    pytester.runpytest_subprocess().assert_outcomes(passed=1)
 
 
 def test_a_late_thread_may_end_with_a_tolerated_exception(pytester):
@@ -95,6 +107,41 @@ def counting(function):
         calls.append(1)
         function()
     return wrapper
+
+class Counting:
+    def __init__(self, function):
+        functools.update_wrapper(self, function, updated=())
+        self.function = function
+        self.calls = []
+
+    def __call__(self):
+        self.calls.append(1)
+        self.function()
+
+class Application:
+    def __init__(self):
+        self.calls = []
+
+    def __call__(self):
+        self.calls.append(1)
+"""
+
+WRAPPED = """
+import pytest
+from counted import Application, Counting, counting
+
+class Tickets:
+    def __init__(self):
+        self.sold = []
+
+    def __call__(self):
+        self.sold.append(1)
+
+callee = {callee}
+
+@pytest.mark.killpoint(examples=3)
+def test_it():
+    callee()
 """
 
 DECORATED = """
@@ -124,3 +171,16 @@ def test_the_state_of_an_installed_decorator_only_warns(pytester, monkeypatch, f
     result = pytester.runpytest_subprocess()
     result.assert_outcomes(passed=2 - failed, failed=failed)
     result.stdout.fnmatch_lines(["FAILED test_shop.py::test_own_state*"])
+
+
+@pytest.mark.parametrize(
+    ("callee", "severity"),
+    [("Counting(int)", "warning"), ("Counting(Tickets())", "unknown"), ("counting(Tickets())", "unknown"), ("Application()", "unknown")],
+)
+def test_an_installed_wrapper_excuses_only_its_own_state(pytester, monkeypatch, callee, severity):
+    (pytester.mkdir("site-packages") / "counted.py").write_text(DECORATOR)
+    monkeypatch.setenv("PYTHONPATH", str(pytester.path / "site-packages"))
+    pytester.makepyfile(test_shop=WRAPPED.format(callee=callee))
+    result = pytester.runpytest_subprocess()
+    assert f"{severity} [shared-state]" in result.stdout.str()
+    assert result.ret == (severity == "unknown")
