@@ -1,5 +1,7 @@
 """A NaN that a system has kept is an error of the test, and never a violation."""
 
+from dataclasses import dataclass, field
+
 import pytest
 
 from killpoint.properties import (
@@ -20,6 +22,7 @@ from killpoint.properties import (
     verdict_of,
 )
 from killpoint.properties.graph_check import check_on_graph
+from killpoint.properties.values.snapshots import take_snapshot
 
 
 def make_reading(number="nan"):
@@ -58,6 +61,34 @@ def test_two_nans_are_an_error_but_one_beside_a_number_is_a_violation(prop):
 def test_the_copy_of_an_item_with_a_nan_is_a_duplicate(prop, other, status):
     found = make_reading(), (other, float("nan"))
     assert verdict_of(prop, store_and_read("add", "read", 1, found)).status is status
+
+
+@dataclass(frozen=True)
+class Reading:
+    sensor: int
+    celsius: float
+    received: int = field(compare=False)
+
+
+@pytest.mark.parametrize(
+    "make_pair",
+    [
+        lambda number: (Reading(1, number(), 0), Reading(1, number(), 1)),
+        lambda number: (Reading(1, number(), 0), Reading(2, number(), 0)),
+        lambda number: ((1, number()), (1.0, number())),
+        lambda number: ((1, number()), (number(), 1)),
+        lambda number: (frozenset({1, number()}), frozenset({number(), 1.0})),
+        lambda number: (frozenset({1, number()}), (1, number())),
+        lambda number: ({"id": 1, "celsius": number()}, {"celsius": number(), "id": 1.0}),
+        lambda number: ({"celsius": number()}, frozenset({("celsius", number())})),
+    ],
+)
+def test_items_with_a_nan_are_duplicates_exactly_if_they_are_with_a_number(make_pair):
+    def judge(text):
+        found = take_snapshot(make_pair(lambda: float(text)))
+        return verdict_of(NoDuplicates("read"), store_and_read("add", "read", 1, found)).status
+
+    assert judge("nan") is judge("1.5")
 
 
 @pytest.mark.parametrize("prop", [NoDuplicates("read"), NoDuplicates("read", across=True), NoDuplicates(observed="state")])
