@@ -6,6 +6,7 @@ A selection costs a rerun, so there is none for each pair of writes.  The choice
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from itertools import takewhile
 from math import inf
 from typing import NamedTuple
 
@@ -57,12 +58,20 @@ def _list_helped(table: Table, reads: Sequence[str]) -> list[str]:
 
 
 def _find_interrupted(case: Case) -> str | None:
-    """Return the operation of the run's last write, if a host died during that call.  Its retry precedes the other writes' probes."""
+    """Return the operation of the run's last write, whose retry precedes the other writes' probes, if a death has interrupted it.
+
+    The death may have come during any of its calls since the last successful write.
+    """
     probes = case.probes
     writes = [name for name in probes.names if not is_read(probes.operations[name])]
-    last = next((call for call in reversed(probes.calls) if call.function in writes), None)
-    if last is None or last.ok or len(writes) < 2:
+    latest_first = (call for call in reversed(probes.calls) if call.function in writes)
+    unsuccessful = list(takewhile(lambda call: not call.ok, latest_first))
+    if not unsuccessful or len(writes) < 2:
         return None
-    ended = inf if last.completed_at is None else last.completed_at
-    deaths = (event for event in case.record.history if isinstance(event, Incident) and event.kind in DEATHS)
-    return last.function if any(last.invoked < death.index and death.time <= ended for death in deaths) else None
+    name = unsuccessful[0].function
+    deaths = [event for event in case.record.history if isinstance(event, Incident) and event.kind in DEATHS]
+    for call in unsuccessful:
+        ended = inf if call.completed_at is None else call.completed_at
+        if call.function == name and any(call.invoked < death.index and death.time <= ended for death in deaths):
+            return name
+    return None

@@ -141,7 +141,8 @@ def test_the_first_probe_of_a_write_does_not_hide_the_stall_of_a_read():
 
 @pytest.mark.filterwarnings("ignore::killpoint.KillpointWarning")
 @pytest.mark.parametrize("unlocks_at_start", [False, True])
-def test_the_retry_of_an_interrupted_write_does_not_hide_the_stall_of_another(unlocks_at_start):
+@pytest.mark.parametrize("attempts", [1, 2])
+def test_the_retry_of_an_interrupted_write_does_not_hide_the_stall_of_another(unlocks_at_start, attempts):
     async def locks_for_a_restock(host, request):
         lock = f"lock{host.incarnation}" if unlocks_at_start else "lock"
         if request == "restock":
@@ -153,8 +154,9 @@ def test_the_retry_of_an_interrupted_write_does_not_hide_the_stall_of_another(un
         with Cluster(declare(locks_for_a_restock)) as cluster:
             cluster.call("order", item="tea")
             cluster.kill("db", at="disk:remove")
-            with pytest.raises(Unknown):
-                cluster.call("restock")
+            for _ in range(attempts):
+                with pytest.raises(Unknown):
+                    cluster.call("restock")
 
     if unlocks_at_start:
         interrupt_a_restock()
