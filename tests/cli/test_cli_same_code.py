@@ -107,6 +107,36 @@ def test_pytest_doubts_a_pass_unless_a_file_that_was_read_at_collection_has_the_
     assert "1 passed" in execute(tmp_path, strict).stdout
 
 
+FACTORY = """
+import sys
+from killpoint import Scenario, machine
+
+IS_BROKEN = "-x" in sys.argv
+
+async def node(host):
+    assert not IS_BROKEN
+    await host.receive()
+
+class One(Scenario):
+    hosts = dict(a=node)
+    run_for = 0.1
+
+def make():
+    class Local(One): ...
+    return Local
+
+TestOne = machine({scenario}).TestCase
+"""
+
+
+@pytest.mark.parametrize(("scenario", "severity"), [("One", "unknown"), ("make()", "warning")])
+def test_an_unexplained_pass_fails_unless_a_function_may_have_made_another_scenario(tmp_path, scenario, severity):
+    (tmp_path / "test_shop.py").write_text(FACTORY.format(scenario=scenario))
+    command = "pytest -q --killpoint-examples=2"
+    assert execute(tmp_path, f"{command} -x", PYTHONHASHSEED="0").returncode == 1
+    assert f"{severity} [passes-unchanged]" in execute(tmp_path, command, PYTHONHASHSEED="0").stdout
+
+
 def test_the_hash_seed_is_a_difference_only_if_the_replay_has_another(tmp_path, monkeypatch):
     monkeypatch.delenv("PYTHONHASHSEED", raising=False)
     make_project(tmp_path, "function")

@@ -169,6 +169,9 @@ def list_replay_doubts(filed: codec.Filed, record: Record, scenario: type[Scenar
     elif then.variables is None:
         message += " This machine has no record of its platform and environment variables."
         remedy = "The bug may still be there. Replay it where it was saved, or explore again. If a setting is the fix, delete the file."
+    elif "<locals>" in scenario.__qualname__:
+        message += " A function defines the scenario, and may have had other arguments."
+        remedy = "The bug may still be there. If the file is from another test, give the two tests different names, and delete it."
     else:
         message += " No recorded circumstance differs."
         remedy = "The bug may still be there. Run `killpoint determinism` to look for a dependence on the real machine."
