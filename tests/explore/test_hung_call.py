@@ -108,7 +108,7 @@ def test_a_sleeping_call_has_a_stack_only_if_its_timeout_ends_it(pause, has_stac
 
 def test_a_trio_task_that_sleeps_in_the_background_has_one_line():
     async def tick():
-        while True:
+        for _ in range(1000):
             await trio.sleep(0.7)
 
     async def server(host):
