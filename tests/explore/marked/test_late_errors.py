@@ -1,6 +1,7 @@
 """A marked test keeps the errors of its late threads, and is never blamed for translating a forced timeout."""
 
 import json
+import os
 
 import pytest
 
@@ -166,7 +167,7 @@ test_own_state = pytest.mark.killpoint(examples=3)(counting(remembering()))
 @pytest.mark.parametrize(("folder", "failed"), [("site-packages", 1), ("own", 2)])
 def test_the_state_of_an_installed_decorator_only_warns(pytester, monkeypatch, folder, failed):
     (pytester.mkdir(folder) / "counted.py").write_text(DECORATOR)
-    monkeypatch.setenv("PYTHONPATH", str(pytester.path / folder))
+    monkeypatch.setenv("PYTHONPATH", str(pytester.path / folder), prepend=os.pathsep)
     pytester.makepyfile(test_shop=DECORATED)
     result = pytester.runpytest_subprocess()
     result.assert_outcomes(passed=2 - failed, failed=failed)
@@ -179,7 +180,7 @@ def test_the_state_of_an_installed_decorator_only_warns(pytester, monkeypatch, f
 )
 def test_an_installed_wrapper_excuses_only_its_own_state(pytester, monkeypatch, callee, severity):
     (pytester.mkdir("site-packages") / "counted.py").write_text(DECORATOR)
-    monkeypatch.setenv("PYTHONPATH", str(pytester.path / "site-packages"))
+    monkeypatch.setenv("PYTHONPATH", str(pytester.path / "site-packages"), prepend=os.pathsep)
     pytester.makepyfile(test_shop=WRAPPED.format(callee=callee))
     result = pytester.runpytest_subprocess()
     assert f"{severity} [shared-state]" in result.stdout.str()
