@@ -489,7 +489,7 @@ def _finish_clusters(clusters: list[Any]) -> None:
 
 
 @_hook(wrapper=True)
-def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
+def pytest_runtest_call(item: pytest.Item) -> Generator[None]:
     """Finish the clusters that a test function has left open, so that their final checks are not skipped."""
     clusters = item.stash[_OPTIONS]["clusters"] if _OPTIONS in item.stash else None
     if clusters is None:
@@ -518,7 +518,7 @@ def is_marked(item: pytest.Item) -> bool:
 
 
 @_hook(wrapper=True, tryfirst=True)
-def pytest_runtest_setup(item: pytest.Item) -> Generator[None, None, None]:
+def pytest_runtest_setup(item: pytest.Item) -> Generator[None]:
     """Give a marked test another `runtest`, so it does not matter how the plugin of an event loop would have called it."""
     if isinstance(item, pytest.Function) and is_marked(item):
         from killpoint.errors import is_bad_input

@@ -1,4 +1,4 @@
-# The functions of .ci/run that install interpreters, packages and programs.  They need $root and $scratch.
+# The functions of .ci/run that install packages and programs.  They need $root and $scratch.
 # Only Debian's packages and the installers' caches outlive the run.
 
 # Runs `install_NAME` for each name, once per run.  A part that needs an installation in progress waits for it.
@@ -36,38 +36,13 @@ as_ordinary_user() {
 # Creates a folder with packages of conda-forge.  Two micromambas cannot share their cache.
 conda_packages() { flock "$scratch/conda.lock" micromamba create --quiet --yes --no-pyc --channel conda-forge --prefix "$@" >&2; }
 
-makes_environments() { "$1" -c 'import ensurepip' 2>/dev/null; }
-
-# Prints the command of a Python such as 3.12.  pyenv comes last, because its builds are slow, and its stubs on the path may run nothing.
-find_python() {
-    local conda candidate
-    for candidate in "/usr/bin/python$1" "python$1"; do
-        if makes_environments "$candidate"; then
-            command -v "$candidate"
-            return
-        fi
-    done
-    conda=$(mktemp -u "$scratch/conda-XXXXXX")
-    conda_packages "$conda" "python=$1" "python_abi=*=*_cp${1/./}" || true
-    for candidate in "$conda/bin/python$1" "${PYENV_ROOT:-$HOME/.pyenv}/versions/$1".*/bin/"python$1"; do
-        if makes_environments "$candidate"; then
-            echo "$candidate"
-            return
-        fi
-    done
-    return 1
-}
-
-# Installs uv beside the main interpreter.  Debian's is optimized with profiles, and a version manager's takes half as long again.
 install_tools() {
-    local python=python3
-    if /usr/bin/python3 -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null; then
-        makes_environments /usr/bin/python3 || debian_packages python3-venv || true
-        if makes_environments /usr/bin/python3; then
-            python=/usr/bin/python3
-        fi
+    if ! python3 -c 'import sys; sys.exit(not sys.version.startswith(sys.argv[1] + "."))' "$(cat "$root/.python-version")"; then
+        echo "python3 is $(python3 --version): put Python $(cat "$root/.python-version") first on the path" >&2
+        exit 1
     fi
-    "$python" -m venv "$scratch/tools"
+    # A version manager's link may be in root's home, which the ordinary user cannot enter.
+    "$(python3 -c 'import os, sys; print(os.path.realpath(sys.executable))')" -m venv "$scratch/tools"
     "$scratch/tools/bin/pip" install --quiet --no-compile uv
 }
 
@@ -112,7 +87,6 @@ require_debian_packages() {
 
 # Installs a browser, and the servers and compilers of the programs that run as hosts.
 install_programs() {
-    need tools  # it may use apt too
     command -v chromium || debian_packages chromium || echo "Chromium cannot be installed, so tests of pages in a browser are skipped"
     has_servers || require_debian_packages postgresql redis-server pgbouncer gcc libc6-dev musl-tools golang-go
 }

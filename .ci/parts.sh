@@ -1,21 +1,18 @@
 # The parts of .ci/run.  `check PART` runs one.
 
-read -ra pythons <<<"$(python3 .ci/declared.py pythons)"
-
 # Each of these folders of tests/ has its own pytest process, and `tests-other` has the rest.  A hyphen stands for a slash.
 # The simulator searches the loaded modules and objects, so one process with all tests would be slower.
 test_folders=(sim explore model project sim-processes cli testing sim-servers pytest_plugin report properties)
 
 # Two workers take these parts in order.  The tests come after `readme`, whose tests they leave out, and the long ones come first.
-one_core_parts=(readme "python-${pythons[-1]}" lowest static notebooks tests-other "${test_folders[@]/#/tests-}" search distribution manual)
+one_core_parts=(readme lowest static notebooks tests-other "${test_folders[@]/#/tests-}" search distribution manual)
 # These parts run first and alone, because a busy core makes their tests late.
 two_core_parts=(real-time)
 
 usual='not nightly'
 if [ -n "${NIGHTLY:-}" ]; then
     usual='slow or not slow'
-    older_pythons=("${pythons[@]:0:${#pythons[@]}-1}")
-    one_core_parts+=("${older_pythons[@]/#/python-}" trio sanitizers mistakes arm)
+    one_core_parts+=(trio sanitizers mistakes arm)
 fi
 parts=("${one_core_parts[@]}" "${two_core_parts[@]}")
 
@@ -27,7 +24,6 @@ find_group() {
     fi
     case $1 in
         readme | distribution | manual | notebooks | static) echo product ;;
-        python-* | lowest) echo versions ;;
         tests-sim | tests-sim-* | tests-model | real-time) echo simulator ;;
         tests-explore | tests-testing | tests-pytest_plugin | search) echo exploration ;;
         *) echo rest ;;
@@ -49,7 +45,7 @@ is_among() {
 # Only the parts tests-* run the nightly number of random cases.  The other parts repeat those tests, so they clear NIGHTLY for pytest.
 check() {
     case $1 in
-        python-* | tests-*) "check_${1%%-*}" "${1#*-}" ;;
+        tests-*) check_tests "${1#*-}" ;;
         *) "check_${1//-/_}" ;;
     esac
 }
@@ -63,14 +59,6 @@ expect() {
         printf 'exit code %d instead of %d from: %s\n' "$got" "$wanted" "$*" >&2
         exit 1
     fi
-}
-
-# Demands that an environment has one end of the supported range of trio.  Another package could have changed the installer's choice.
-expect_trio() {
-    "$scratch/$1/bin/python" -c "
-import trio
-from killpoint.sim.base.trio_versions import $2 as end
-assert trio.__version__.startswith('%d.%d.' % end), f'trio {trio.__version__} is installed, so $2 is not tested'"
 }
 
 # Copies the files of the checkout to a new folder.
@@ -122,7 +110,6 @@ check_tests() {
         options+=(--ignore=tests/sim/{processes,servers})
     fi
     if [ "$1" = other ]; then
-        expect_trio dev NEWEST_TRIO
         options=(tests "${test_folders[@]/#/--ignore=tests/}")
     fi
     if [ -z "${NIGHTLY:-}" ] && [ -e "$scratch/readme.passed" ]; then
@@ -139,50 +126,12 @@ check_real_time() {
     real_time_tests "$usual" "${paths[@]}"
 }
 
-# Runs the tests that depend on the interpreter's internals or its standard library, with another version of Python.
-# At night, the newest version runs all the README's tests too.
-check_python() {
-    local interpreter packages=() newest_tests=() pytest=$scratch/$1/bin/pytest
-    need tools
-    if [ "$1" != "${pythons[-1]}" ] && [ "$1" = "$("$scratch/tools/bin/python" -c 'import sys; print("%d.%d" % sys.version_info[:2])')" ]; then
-        echo "The main environment has Python $1, so the parts tests-* cover it."
-        return
-    fi
-    if ! interpreter=$(find_python "$1"); then
-        warn "Python $1 is missing, so it was not tested"
-        return
-    fi
-    if [ "$1" = "${pythons[-1]}" ]; then
-        packages=('httpx[http2]' 'hypercorn[trio]' trio-websocket websockets aiohttp fastapi uvicorn flask requests waitress sqlalchemy aiosqlite psutil)
-        newest_tests=(tests/sim/conformance tests/sim/thirdparty tests/cli/test_cli_debug{,_threads}.py)
-        newest_tests+=(tests/sim/disk/test_sim_file_system.py)  # `mmap.flush` has flags only there
-    fi
-    make_environment "$1" "$interpreter" -e '.[quick]' "${packages[@]}"
-    use_programs
-    if [ -n "${NIGHTLY:-}" ]; then
-        NIGHTLY='' recorded "$pytest" -q -m 'medium or not slow' tests/sim --ignore=tests/sim/{processes,servers} "${newest_tests[@]}"
-        if [ "$1" = "${pythons[-1]}" ]; then
-            NIGHTLY='' recorded "$pytest" -q -m 'not slow' --ignore=tests/sim
-        fi
-        recorded "$pytest" -q tests/fingerprints tests/sim/processes/test_process_trees.py
-    else
-        recorded "$pytest" -q -m 'not slow' tests/sim/{engines,interpose,threaded,test_shared_state.py} "${newest_tests[@]}"
-        recorded "$pytest" -q -m "$usual" tests/fingerprints tests/sim/processes/test_process_trees.py tests/sim/test_python_versions.py tests/explore/test_generated_answers.py
-    fi
-    recorded "$pytest" -q tests/explore/test_request_hooks.py
-}
-
 # Runs the tests that depend on trio, Hypothesis, pytest or cryptography, with the lowest allowed dependencies.
 check_lowest() {
-    local interpreter pytest=$scratch/lowest/bin/pytest
+    local pytest=$scratch/lowest/bin/pytest
     need tools
-    if ! interpreter=$(find_python "${pythons[0]}"); then  # old releases have no wheels for new Pythons
-        warn "Python ${pythons[0]} is missing, so the lowest allowed dependencies were not tested"
-        return
-    fi
-    python3 .ci/declared.py lowest "$sim_extras" >"$scratch/lowest.txt"
-    make_environment lowest "$interpreter" -e ".[$sim_extras]" trustme --constraint "$scratch/lowest.txt"
-    expect_trio lowest OLDEST_TRIO
+    python3 .ci/lowest.py "$sim_extras" >"$scratch/lowest.txt"
+    make_environment lowest "$scratch/tools/bin/python3" -e ".[$sim_extras]" trustme --constraint "$scratch/lowest.txt"
     if [ -n "${NIGHTLY:-}" ]; then
         NIGHTLY='' recorded "$pytest" -q -m 'medium or not slow' tests/sim --ignore=tests/sim/{processes,servers} tests/testing tests/pytest_plugin
     else
@@ -192,16 +141,11 @@ check_lowest() {
     recorded "$pytest" -q -m "$usual" tests/fingerprints tests/testing/test_hypothesis_adapter.py tests/explore/test_request_hooks.py -k 'not statehouse'
 }
 
-# Runs trio's own tests in hosts, with both ends of its supported range.
+# Runs trio's own tests in hosts.
 check_trio() {
-    local end version
     need tools
-    for end in OLDEST_TRIO NEWEST_TRIO; do
-        version=$(sed -n "s/^$end = (\(.*\), \(.*\))$/\1.\2/p" sim/base/trio_versions.py)
-        make_environment "trio-$version" "$scratch/tools/bin/python3" -e '.[quick]' "trio==$version.*"
-        expect_trio "trio-$version" "$end"
-        recorded "$scratch/trio-$version/bin/pytest" -q -rP tests/sim/trio_engine/test_trio_suite.py
-    done
+    make_environment trio "$scratch/tools/bin/python3" -e '.[quick]'
+    recorded "$scratch/trio/bin/pytest" -q -rP tests/sim/trio_engine/test_trio_suite.py
 }
 
 # Fails if the search needs clearly more simulated work to find a sample of planted bugs.

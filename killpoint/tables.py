@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from html import escape
-from typing import TYPE_CHECKING, Any, ClassVar, TypeVar, overload
+from typing import TYPE_CHECKING, Any, ClassVar, overload
 
 from .properties._secrets.masking import mask
 from .properties.history import Value, render
@@ -19,8 +19,6 @@ MOST_ROWS = 200
 """The most rows that a notebook displays in full.  Of a longer table it shows the first and last rows."""
 
 END_ROWS = 15
-
-_Item = TypeVar("_Item")
 
 
 def _none(_row: Mapping[str, Value]) -> Collection[str]:
@@ -112,7 +110,7 @@ class Table(Sequence[Mapping[str, Value]]):
         return f"<Table of {len(self)} rows: {', '.join(self.columns)}>"
 
 
-class TupleTable(tuple[_Item, ...]):
+class TupleTable[Item](tuple[Item, ...]):
     """A tuple of objects that is displayed as a table, one row for each.  A subclass defines `columns` and `row`."""
 
     __slots__ = ()
@@ -120,7 +118,7 @@ class TupleTable(tuple[_Item, ...]):
     columns: ClassVar[tuple[str, ...]] = ()
 
     @staticmethod
-    def row(item: _Item) -> tuple[Value, ...]:
+    def row(item: Item) -> tuple[Value, ...]:
         """Return the values of an item, in the order of `columns`."""
         raise NotImplementedError
 

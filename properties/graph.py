@@ -25,7 +25,7 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Literal, TypeAlias
+from typing import TYPE_CHECKING, Literal
 
 from ._support.unmasked_files import write_unmasked
 from .graph_events import TraceEventLike, describe_event, history_events
@@ -58,10 +58,10 @@ __all__ = [
     "write_graphml",
 ]
 
-Node: TypeAlias = tuple[Literal["operation", "event"], int]
+type Node = tuple[Literal["operation", "event"], int]
 """A graph node: an operation id or an event index, tagged with its type."""
 
-HistoryGraph: TypeAlias = "nx.MultiDiGraph[Node]"
+type HistoryGraph = "nx.MultiDiGraph[Node]"
 """The type of graph that `history_graph` returns."""
 
 HAPPENED_BEFORE = frozenset({"process", "program", "cause", "invoke", "complete"})

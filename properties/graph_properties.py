@@ -22,7 +22,7 @@ from dataclasses import dataclass
 from functools import partial, reduce
 from itertools import compress, islice, repeat
 from operator import or_
-from typing import Any, ClassVar, TypeAlias, overload
+from typing import Any, ClassVar, overload
 
 from .graph import HistoryGraph, Node, TraceEventLike, describe_event, graph_of, operations_of
 from .history import OK, Complete, Event, History, Incident, Invoke, Observe, Operation, render
@@ -63,7 +63,7 @@ def _to_graph_node(item: Operation | TraceEventLike | Node) -> Node:
     raise TypeError(f"a Violation names operations, events or nodes of the graph, one per argument, but it got {render(item)}")
 
 
-GraphFunction: TypeAlias = Callable[[HistoryGraph], Iterable[Violation] | Violation | bool | None]
+type GraphFunction = Callable[[HistoryGraph], Iterable[Violation] | Violation | bool | None]
 
 
 @dataclass(frozen=True)

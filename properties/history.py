@@ -28,7 +28,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from enum import StrEnum
 from functools import cached_property
 from html import escape
-from typing import Any, TypeAlias, overload
+from typing import Any, overload
 
 import msgspec
 
@@ -67,7 +67,7 @@ _SEQUENCES = (tuple, FrozenList)
 _SHOWN_OPERATIONS = 30
 """The operations of a history that a notebook lists."""
 
-Value: TypeAlias = object
+type Value = object
 """A value, such as a number, a string, a list, a dict or a dataclass.  A history holds its read-only, hashable snapshot.
 
 A value that is handed back to the user's code has the type `Any` instead, because only that code knows its shape.
@@ -83,7 +83,7 @@ class Outcome(StrEnum):
 
 
 OK, FAIL, INFO = Outcome.OK, Outcome.FAIL, Outcome.INFO
-"""Aliases for hot loops.  CPython 3.11 looks up a global ten times faster than an enum member."""
+"""Aliases for hot loops.  CPython looks up a global faster than an enum member."""
 
 
 class Invoke(msgspec.Struct, frozen=True, gc=False, forbid_unknown_fields=True, tag="invoke"):
@@ -174,7 +174,7 @@ class Incident(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag="inc
         return None
 
 
-Event: TypeAlias = Invoke | Complete | Observe | Incident
+type Event = Invoke | Complete | Observe | Incident
 
 EVENTS: tuple[type[Event], ...] = (Invoke, Complete, Observe, Incident)
 """All event classes."""
@@ -250,7 +250,7 @@ def safe_repr(value: Value) -> str:
 def equal_with_types(one: Any, other: Any) -> bool:
     """Return True if two values are equal and have the same types throughout.  Unlike `==`, this distinguishes True from 1."""
     if type(one) in _SEQUENCES and type(other) in _SEQUENCES:
-        return len(one) == len(other) and all(map(equal_with_types, one, other))
+        return len(one) == len(other) and all(map(equal_with_types, one, other, strict=False))
     if type(one) is FrozenDict and type(other) is FrozenDict:
         return one.keys() == other.keys() and all(equal_with_types(item, other[key]) for key, item in one.items())
     return type(one) is type(other) and one == other

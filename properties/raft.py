@@ -17,7 +17,7 @@ took it, and otherwise copies the log's chains.  A collision of the 64-bit hash 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import ClassVar, TypeAlias, cast
+from typing import ClassVar, cast
 
 import msgspec
 
@@ -28,8 +28,8 @@ from .verdict import Evidence, Status, Verdict, link_events
 
 __all__ = ["ElectionSafety", "LeaderCompleteness", "LogMatching", "PersistentState", "StateMachineSafety"]
 
-_LogReport: TypeAlias = tuple[int, tuple[tuple[int, str], ...]]
-_Snapshot: TypeAlias = tuple[int, int, str]
+type _LogReport = tuple[int, tuple[tuple[int, str], ...]]
+type _Snapshot = tuple[int, int, str]
 
 
 class _HostState:

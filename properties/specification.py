@@ -26,7 +26,7 @@ from collections.abc import Callable, Hashable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from dataclasses import fields, is_dataclass
 from functools import partial
-from typing import Any, NamedTuple, Protocol, Self, TypeAlias
+from typing import Any, NamedTuple, Protocol, Self
 
 from ._support.phrases import join_with_and
 from .history import INFO, HistoryError, Operation, Outcome, Value, render
@@ -45,7 +45,7 @@ __all__ = [
     "unknown_of",
 ]
 
-State: TypeAlias = Any
+type State = Any
 """An immutable, hashable value.  Only the model knows its type."""
 
 

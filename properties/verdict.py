@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from enum import StrEnum
 from itertools import filterfalse
-from typing import Any, Literal, Protocol, TypeVar, get_args, runtime_checkable
+from typing import Any, Literal, Protocol, get_args, runtime_checkable
 
 import msgspec
 
@@ -41,8 +41,6 @@ __all__ = [
 ]
 __all__ += ["EvidenceRow", "RowKind", "TypedLine", "collect_rows", "link_events", "type_line"]  # the simulator sees only this module
 __all__ += ["has_revoke_method", "is_about_final_state", "kinds_of", "observations_of", "select_for", "takes_revocations", "verdict_of"]
-
-_Item = TypeVar("_Item", bound=Event | Operation)
 
 
 class Status(StrEnum):
@@ -300,7 +298,7 @@ def has_revoke_method(model: object) -> bool:
     return callable(getattr(model, REVOKE, None) or getattr(getattr(model, "kind", None), REVOKE, None))
 
 
-def select_for(prop: object, items: Iterable[_Item]) -> Iterable[_Item]:
+def select_for[Item: Event | Operation](prop: object, items: Iterable[Item]) -> Iterable[Item]:
     """Return the events or the operations of a history that a property gets."""
     return items if takes_revocations(prop) else filterfalse(is_revocation, items)
 

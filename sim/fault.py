@@ -15,7 +15,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from functools import partial
 from math import inf
 from random import Random
-from typing import TYPE_CHECKING, ClassVar, Self, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, ClassVar, Self
 
 import msgspec
 
@@ -188,18 +188,15 @@ def list_forks(kinds: Iterable[str]) -> list[str]:
     return [name for name in kinds if "fork" in Fault.registry.get(name, Fault).tagged()]
 
 
-_Kind = TypeVar("_Kind", bound=Fault)
-
-
-def vary_fault(fault: _Kind, /, **changes: object) -> _Kind:
+def vary_fault[Kind: Fault](fault: Kind, /, **changes: object) -> Kind:
     """Return the fault with other values in some fields.  Return it unchanged if its `__post_init__` rejects them."""
     try:
         return msgspec.structs.replace(fault, **changes)
-    except (ValueError, AssertionError):
+    except ValueError, AssertionError:
         return fault
 
 
-def _draw_with_defaults(kind: type[_Kind], random: Random, cast: Cast) -> _Kind:
+def _draw_with_defaults[Kind: Fault](kind: type[Kind], random: Random, cast: Cast) -> Kind:
     target = {"target": target_of(random, cast)} if "target" in kind.__struct_fields__ else {}
     try:
         return kind(**target, duration=duration_of(random))
@@ -221,7 +218,7 @@ def _get_defaults(kind: type[Fault]) -> dict[str, object]:
     return dict(zip(reversed(kind.__struct_fields__), reversed(kind.__struct_defaults__), strict=False))
 
 
-Draw: TypeAlias = Callable[[Random, Cast], Fault]
+type Draw = Callable[[Random, Cast], Fault]
 """A function that draws one fault."""
 
 

@@ -17,7 +17,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
 from random import Random
-from typing import Any, Protocol, TypeAlias
+from typing import Any, Protocol
 
 from ..properties.history import Value
 
@@ -185,5 +185,5 @@ class Host(Protocol):
         ...
 
 
-Program: TypeAlias = Callable[[Host], Awaitable[None]]
+type Program = Callable[[Host], Awaitable[None]]
 """A node program."""

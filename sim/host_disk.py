@@ -16,7 +16,7 @@ from collections import Counter
 from collections.abc import Callable, Coroutine, Sequence
 from errno import EIO, ENOSPC, errorcode
 from functools import wraps
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Protocol, cast
 
 from .devices.clock import MachineClock
 from .disk import BLOCK, DiskImage, Inode
@@ -71,17 +71,14 @@ class _Machine(Protocol):
     def count_disk_delay(self) -> float: ...
 
 
-_Method = TypeVar("_Method", bound=Callable[..., Coroutine[Any, Any, Any]])
-
-
-def _run_by_engine(method: _Method) -> _Method:
+def _run_by_engine[Method: Callable[..., Coroutine[Any, Any, Any]]](method: Method) -> Method:
     """Make a coroutine method of `SimDisk` a blocking call in a thread.  A task still awaits it."""
 
     @wraps(method)
     def call(self: SimDisk, *args: Any, **kwargs: Any) -> Any:
         return self._host.engine.call(method(self, *args, **kwargs))
 
-    return cast("_Method", call)
+    return cast("Method", call)
 
 
 class SimDisk:

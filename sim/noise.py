@@ -21,7 +21,6 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from hashlib import blake2b
 from math import log
-from typing import TypeAlias
 
 from .base.decisions import (
     CodeUse,
@@ -42,7 +41,7 @@ from .base.thread_observer import ThreadObserver, current_observer
 __all__ = ["LATENCY", "LEAST_REORDERING", "Fate", "ForcedPreemption", "NoiseSource", "keyed_bytes", "keyed_integer"]
 
 _CALM = (0.0, False, None)
-Fate: TypeAlias = tuple[float, bool, float | None]
+type Fate = tuple[float, bool, float | None]
 """The fate of a message: its extra delay in seconds, whether it is lost, and the seconds until a duplicate (None for no duplicate)."""
 
 LATENCY = 0.001

@@ -42,12 +42,7 @@ jobs:
           fetch-depth: 0 # a test upgrades a cluster of an earlier release
       - uses: actions/setup-python@v5
         with:
-          python-version: |
-            3.15
-            3.14
-            3.13
-            3.12
-            3.11
+          python-version-file: .python-version
       - uses: mamba-org/setup-micromamba@v2
       - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends postgresql redis-server pgbouncer musl-tools golang-go
       - if: env.NIGHTLY
@@ -75,7 +70,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-python@v5
         with:
-          python-version: "3.13"
+          python-version-file: .python-version
       - run: pip install -e '.[test,sqlite,statehouse,shardex]' trustme
       - name: Find, shrink and confirm the failure of the README
         run: |

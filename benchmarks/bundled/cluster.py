@@ -78,7 +78,7 @@ class CivicTrust:
                         turn = names.index(leader)
                     case _:
                         turn += 1
-            except (UnreachableError, NoAnswerError, RefusedError):
+            except UnreachableError, NoAnswerError, RefusedError:
                 turn += 1
             if connection is not None:
                 connection.close()
@@ -135,7 +135,7 @@ class Etcd:
                 connection.request("POST", "/v3/kv/put", json.dumps({"key": key, "value": value}))
                 answer = connection.getresponse()
                 answer.read()
-            except (OSError, HTTPException):
+            except OSError, HTTPException:
                 connection.close()
                 turn += 1
                 connection = HTTPConnection("127.0.0.1", self._ports[turn % 3], timeout=2.0)

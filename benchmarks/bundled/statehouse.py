@@ -178,7 +178,7 @@ def measure_commits(program: str, folder: Path, seconds: float) -> Iterator[tupl
     for clients, rates in ours.items():
         result = f"{statistics.median(rates):,.0f} a second"
         if theirs[clients]:
-            ratio = statistics.median(map(truediv, rates, theirs[clients]))
+            ratio = statistics.median(map(truediv, rates, theirs[clients], strict=False))
             result += f"; Redis {statistics.median(theirs[clients]):,.0f}; ratio {ratio:.2f}"
         who = "one client" if clients == 1 else f"{clients} clients"
         yield f"durable commits, {who}", result

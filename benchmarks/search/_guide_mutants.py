@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from pathlib import Path
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from benchmarks import ROOT
 from killpoint.explore.catalog import find_scenario
@@ -20,7 +20,7 @@ from killpoint.sim.scenario import Scenario
 DOCS = ROOT / "docs"
 PAGES = ("tutorial/write-ahead-log.md", "how-to/write-checks.md")
 
-Edits: TypeAlias = Mapping[str, str]
+type Edits = Mapping[str, str]
 """Replacements by the old text, which must occur exactly once in the program."""
 
 

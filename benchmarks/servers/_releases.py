@@ -52,7 +52,7 @@ class Release(NamedTuple):
 def _read_version(path: str) -> str:
     try:
         output = subprocess.check_output([path, "--version"], text=True, errors="replace")
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         return "unknown"
     number = re.search(r"\d+(\.\d+)+", output)
     return number[0] if number else "unknown"

@@ -1,6 +1,6 @@
 """Compare the CPU time of Killpoint and the asyncio simulators seedloop, simloom and simloop on the same workloads.
 
-    python -m venv peers && peers/bin/pip install . seedloop simloom simloop        # Python 3.12 or later
+    python -m venv peers && peers/bin/pip install . seedloop simloom simloop
     peers/bin/python -m benchmarks.simulator.peers [--peer seedloop] [CASE ...]
 
 Each workload is written once for trio and once for asyncio.  The simulators alternate in one process, so that the ratios hold on a machine

@@ -93,7 +93,7 @@ def _found() -> dict[str, object]:
         whole = connection.execute("PRAGMA integrity_check").get == "ok"
         exists = connection.execute("SELECT count(*) FROM sqlite_master").get
         rows = connection.execute("SELECT count(*) FROM item").get if exists else 0
-    except (apsw.CorruptError, apsw.NotADBError):
+    except apsw.CorruptError, apsw.NotADBError:
         return {"found": 0, "whole": False}
     return {"found": rows, "whole": whole}
 

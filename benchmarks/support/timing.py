@@ -5,12 +5,9 @@ from __future__ import annotations
 import statistics
 import time
 from collections.abc import Callable
-from typing import TypeVar
-
-Found = TypeVar("Found")
 
 
-def measure_cpu(function: Callable[[], Found], repeats: int = 1) -> tuple[float, Found]:
+def measure_cpu[Found](function: Callable[[], Found], repeats: int = 1) -> tuple[float, Found]:
     """Call `function` `repeats` times.  Return the median CPU seconds and the last result."""
     seconds = []
     for _ in range(repeats):

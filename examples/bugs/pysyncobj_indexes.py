@@ -48,7 +48,7 @@ class NeverDecreases:
     def name(self) -> str:
         return f"NeverDecreases({self.key})"
 
-    def start(self) -> "IndexMonitor":
+    def start(self) -> IndexMonitor:
         return IndexMonitor(self.name, self.key)
 
 

@@ -32,7 +32,7 @@ def fetch_configuration(name: str) -> bytes | None:
         connection.request("GET", f"/{name}")
         response = connection.getresponse()
         return response.read() if response.length else None
-    except (OSError, HTTPException):
+    except OSError, HTTPException:
         return None
     finally:
         connection.close()

@@ -70,7 +70,7 @@ class HealthFollowsCommits:
 
     name = "HealthFollowsCommits"
 
-    def start(self) -> "HealthMonitor":
+    def start(self) -> HealthMonitor:
         return HealthMonitor()
 
 

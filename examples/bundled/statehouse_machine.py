@@ -93,7 +93,7 @@ def operate() -> None:
     while not DATA.exists():
         try:
             restore()
-        except (OSError, HTTPException):
+        except OSError, HTTPException:
             time.sleep(0.2)
     with suppress(OSError):
         sys.stderr = Path("statehoused.log").open("a", encoding="utf-8")  # noqa: SIM115  # a full disk hits the log too

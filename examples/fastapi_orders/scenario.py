@@ -19,7 +19,7 @@ def request(client: Client, method: str, **options):
     for _ in range(4):
         try:
             return client.http.request(method, url, timeout=2, **options).json()
-        except (Failed, Unknown):
+        except Failed, Unknown:
             time.sleep(1)
     raise Unknown("no answer")
 

@@ -35,7 +35,7 @@ def can_fork() -> bool:
     return hasattr(os, "fork")
 
 
-def execute(plan: Plan, runs: int, jobs: int, stop: Callable[[], bool]) -> Generator[Rows, None, None]:
+def execute(plan: Plan, runs: int, jobs: int, stop: Callable[[], bool]) -> Generator[Rows]:
     """Yield the rows of runs 0 to `runs - 1` as they finish, until `stop` returns True.
 
     Raises:

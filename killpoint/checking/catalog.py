@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import fields, is_dataclass
 from difflib import get_close_matches
-from typing import Any, TypeAlias
+from typing import Any
 
 from ..properties.consistency import GUARANTEES
 from ..properties.isolation import Isolation
@@ -34,7 +34,7 @@ __all__ = [
     "options_of",
 ]
 
-Configurable: TypeAlias = "Any"
+type Configurable = "Any"
 """A specification, workload or `Isolation` whose dataclass fields are its options."""
 
 MODELS: dict[str, Specification] = {name: each.instance for name, each in BUILT_IN.items() if each.kind == "specification"}

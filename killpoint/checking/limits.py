@@ -169,7 +169,7 @@ def resident_megabytes() -> float:
     try:
         with open("/proc/self/statm", "rb") as file:  # noqa: PTH123  # faster than Path, and this runs on every tick
             return int(file.read().split()[1]) * resource.getpagesize() / MEGABYTE
-    except (OSError, ValueError, IndexError):
+    except OSError, ValueError, IndexError:
         most = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
         return most / (MEGABYTE if sys.platform == "darwin" else 1024)
 
@@ -180,13 +180,13 @@ def available_megabytes() -> float | None:
     try:
         told = Path("/proc/meminfo").read_text(encoding="ascii").splitlines()
         found.append(next(int(line.split()[1]) / 1024 for line in told if line.startswith("MemAvailable:")))
-    except (OSError, ValueError, StopIteration):
+    except OSError, ValueError, StopIteration:
         if hasattr(os, "sysconf") and "SC_PHYS_PAGES" in os.sysconf_names:
             found.append(os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / MEGABYTE / 2)
     for limit, used in (("memory.max", "memory.current"), ("memory/memory.limit_in_bytes", "memory/memory.usage_in_bytes")):
         try:
             group = Path("/sys/fs/cgroup")
             found.append((int((group / limit).read_text("ascii")) - int((group / used).read_text("ascii"))) / MEGABYTE)
-        except (OSError, ValueError):
+        except OSError, ValueError:
             continue
     return min(found, default=None)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 from itertools import chain
-from typing import Any, TypeAlias, TypeGuard
+from typing import Any, TypeGuard
 
 from msgspec.structs import replace
 
@@ -37,7 +37,7 @@ NEW = frozenset({"after", "new", "to", *VALUE})
 NAMES = KEY | OLD | NEW
 _MAPS = frozenset({tuple, FrozenDict})
 
-Fields: TypeAlias = "dict[str, tuple[frozenset[str], ...]]"
+type Fields = "dict[str, tuple[frozenset[str], ...]]"
 
 STORE: Fields = {**dict.fromkeys(("append", "put", "send"), (KEY, VALUE)), **dict.fromkeys(("delete", "get"), (KEY,)), "cas": (OLD, NEW)}
 REGISTERS: Fields = {"write": (KEY, VALUE), "read": (KEY,), "cas": (KEY, OLD, NEW)}

@@ -16,7 +16,6 @@ from collections import Counter
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, wait
 from itertools import count, islice
-from typing import TypeAlias
 
 from ..explore.campaign.batch import Batch, Campaign
 from ..explore.campaign.executors import Pool
@@ -53,7 +52,7 @@ AHEAD = 3
 _MOST_HELD = 250
 """The number of batches per worker that may wait for an earlier one.  It bounds the memory of their results."""
 
-_Row: TypeAlias = "tuple[int, int, Future[Batch]]"
+type _Row = "tuple[int, int, Future[Batch]]"
 """A submitted batch: its first schedule, its exclusive end, and its future."""
 
 

@@ -111,7 +111,7 @@ def _suggest_models(name: str, options: Namespace) -> str:
             history = read_history(options.file, progress, gaps=True, ignored=options.ignore)
             called = dict.fromkeys(operation.function for operation in history.operations)
         candidates = fitting(called)
-    except (ReadError, Interrupted, MemoryError):
+    except ReadError, Interrupted, MemoryError:
         pass  # the file is read only for a hint, and the error to report is the missing model
     if not candidates:
         return none_fits(called)

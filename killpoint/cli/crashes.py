@@ -198,7 +198,7 @@ class _Sweep:
             with suppress(OSError):
                 self.path.unlink()
 
-    def _receive_messages(self, interrupt: Interruptible) -> Generator[SweepStarted | CrashFinished, None, None]:
+    def _receive_messages(self, interrupt: Interruptible) -> Generator[SweepStarted | CrashFinished]:
         """Yield the messages of the worker process until it finishes or the user presses Ctrl-C."""
         options = self.options
         asked = SweepRequest(**{name: getattr(options, name) for name in (*ASKED, "jobs")}, first=self.tally.next, workload=self._workload)

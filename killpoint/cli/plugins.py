@@ -3,16 +3,13 @@
 from __future__ import annotations
 
 import sys
-from typing import TypeVar
 
 from ..properties._support.plugins import PluginGroup
 
 __all__ = ["load_and_warn"]
 
-T = TypeVar("T")
 
-
-def load_and_warn(group: PluginGroup[T]) -> dict[str, T]:
+def load_and_warn[T](group: PluginGroup[T]) -> dict[str, T]:
     """Return a group's working plugins by name, and print a warning on standard error for each broken one."""
     plugins, errors = group.load_all()
     sys.stderr.writelines(f"warning: {error}\n" for error in errors)

@@ -21,7 +21,7 @@ from dataclasses import dataclass, field
 from functools import cached_property, partial
 from math import inf
 from random import Random
-from typing import NamedTuple, TypeVar, cast
+from typing import NamedTuple, cast
 from weakref import ref
 
 import msgspec
@@ -86,9 +86,6 @@ _DOWN = 0.01
 
 _SMALL_RUN = 1_000
 """Runs with less work count as equal, because they differ only by milliseconds."""
-
-
-_Measurement = TypeVar("_Measurement")
 
 
 class InjectionPoint(msgspec.Struct, frozen=True, order=True):
@@ -349,12 +346,12 @@ class Calibration:
                 results[name] = self._observations[number] = observation
         return record
 
-    def _recall(self, name: str, kind: object, measure: Callable[[], _Measurement], mutant: str | None = None) -> _Measurement:
+    def _recall[Measurement](self, name: str, kind: object, measure: Callable[[], Measurement], mutant: str | None = None) -> Measurement:
         """Return a measurement of the type `kind` from the disk, or else make it and store it."""
         cache = self._open_cache(mutant)
         stored = UNSET if cache is None else cache.load(name, kind)
         if stored is not UNSET:
-            return cast("_Measurement", stored)
+            return cast("Measurement", stored)
         with _measuring(cache) as results:
             results[name] = value = measure()
         return value

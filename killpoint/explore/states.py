@@ -13,7 +13,6 @@ from __future__ import annotations
 from array import array
 from collections.abc import Callable, Iterable
 from itertools import islice
-from typing import Generic, TypeVar
 
 import msgspec
 
@@ -23,7 +22,6 @@ from ..properties.verdict import Status
 
 __all__ = ["MOST", "StateError", "StateSpace", "Visited", "visit"]
 
-State = TypeVar("State")
 
 MOST = 1_000_000
 """The default limit on the number of states.  Reaching it takes a minute or two and a few hundred MB."""
@@ -36,7 +34,7 @@ class StateError(ValueError):
     """A state contains a value that cannot be hashed for comparison."""
 
 
-class StateSpace(Generic[State]):
+class StateSpace[State]:
     """Base class for a system whose states can be enumerated.
 
     A state is an immutable value, such as a tuple, a frozen set or a frozen dataclass.  All methods must be pure and
@@ -81,7 +79,7 @@ class Visited(msgspec.Struct, frozen=True):
         return Status.INVALID if self.wrong else Status.VALID if self.complete else Status.UNKNOWN
 
 
-def visit(
+def visit[State](
     space: StateSpace[State],
     *,
     most: int = MOST,
@@ -145,7 +143,7 @@ def _refuse(state: object, error: Exception) -> StateError:
     return StateError(f"the state {state!r:.200} cannot be compared with others ({error}): make states of {SUPPORTED}")
 
 
-def _path(space: StateSpace[State], before: array[int], places: array[int]) -> tuple[str, ...]:
+def _path[State](space: StateSpace[State], before: array[int], places: array[int]) -> tuple[str, ...]:
     """Return the path to the last visited state.  Its transitions are replayed, because storing all descriptions takes too much memory."""
     turns: list[int] = []
     number = len(before) - 1

@@ -121,7 +121,7 @@ def _schedules(folder: Path) -> Iterator[tuple[Path, dict[str, object]]]:
     for path in sorted(folder.glob("*.json")):
         try:
             found = json.loads(path.read_bytes()) if path.stat().st_size <= LARGEST else None
-        except (OSError, ValueError, RecursionError):
+        except OSError, ValueError, RecursionError:
             continue
         if isinstance(found, dict) and str(found.get("format")).startswith("killpoint.schedule/"):
             yield path, found

@@ -107,7 +107,7 @@ class ClientRunner:
         try:
             ended = await self._execute(self._scenario, spec, self.client, copy_values(action.arguments))
             outcome, result, error = revise_outcome(ended, calls)
-        except (trio.Cancelled, UnfitValueError):
+        except trio.Cancelled, UnfitValueError:
             raise  # the run is over
         except BaseException as raised:  # noqa: BLE001  # a bug in the operation counts as a host crash
             self._diary.write(self._now(), "crash", self.client.name, crash_detail(raised))

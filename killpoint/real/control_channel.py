@@ -14,7 +14,7 @@ import time
 import traceback
 from collections.abc import Mapping
 from socket import socket
-from typing import Protocol, TypeAlias
+from typing import Protocol
 
 import msgspec
 
@@ -27,7 +27,7 @@ __all__ = ["UNFIT_VALUE", "BoundaryHit", "ControlChannel", "HostEvent", "Key", "
 UNFIT_VALUE = "unfit-value"
 """The kind of the event that reports an object that is not a value.  The run then ends with an error, and without a verdict."""
 
-Key: TypeAlias = tuple[str, int, int]
+type Key = tuple[str, int, int]
 """A message's identity across processes: sender, sender's incarnation and send count."""
 
 

@@ -136,14 +136,14 @@ class RealDisk:
         """Return True if `path` is a file."""
         try:
             return os.path.isfile(await self._begin_operation("exists", path))  # noqa: PTH113, ASYNC240  # pathlib may raise for a long name
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             return False
 
     async def list(self, path: str = "") -> Sequence[str]:
         """Return the sorted names in a directory, or [] if it does not exist."""
         try:
             return sorted(os.listdir(await self._begin_operation("list", path)))  # noqa: PTH208  # faster on large directories
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             return []
 
 

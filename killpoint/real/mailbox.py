@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from typing import Generic, TypeVar
 
 import trio
 
@@ -14,16 +13,14 @@ __all__ = ["PLAIN", "REPLY", "REQUEST", "Mailbox"]
 PLAIN, REQUEST, REPLY = 0, 1, 2
 """The forms of a message on the wire."""
 
-_Message = TypeVar("_Message")
 
-
-class Mailbox(ABC, Generic[_Message]):
+class Mailbox[Message](ABC):
     """A host's received messages and open requests.  Requests are numbered from `last_request + 1`."""
 
     def __init__(self, last_request: int) -> None:
         self._requests = last_request
         self._waiting: dict[int, _PendingRequest] = {}
-        self._put, self._inbox = trio.open_memory_channel[_Message](float("inf"))
+        self._put, self._inbox = trio.open_memory_channel[Message](float("inf"))
 
     @abstractmethod
     def transmit(self, to: str, body: Value, form: int, request: int) -> None:
@@ -33,7 +30,7 @@ class Mailbox(ABC, Generic[_Message]):
         """Send a message without waiting for a reply."""
         self.transmit(to, body, PLAIN, 0)
 
-    async def receive(self) -> _Message:
+    async def receive(self) -> Message:
         """Wait for the next message and return it."""
         return await self._inbox.receive()
 

@@ -332,7 +332,7 @@ class _RealRun:
             calls = HttpCalls(name, spec.timeout, lambda server, _port: partial(self._has_ended, server, 0.0))
             try:
                 login = await run_set_up(program, client, calls, login, world.diary)
-            except (trio.Cancelled, KeyboardInterrupt):
+            except trio.Cancelled, KeyboardInterrupt:
                 raise
             except BaseException as error:  # noqa: BLE001  # as for an operation, this is a crash of its host
                 world.diary.write(world.now, "crash", name, crash_detail(error))

@@ -116,7 +116,7 @@ class Transport:
                 continue
             try:
                 await link.stream.send_all(frame(item))
-            except (trio.BrokenResourceError, trio.ClosedResourceError):
+            except trio.BrokenResourceError, trio.ClosedResourceError:
                 self._lost(self.name, to, item, "dead")
                 link.stream, last_attempt = None, -inf
 
@@ -154,7 +154,7 @@ class Transport:
                         self._lost(sender, self.name, item, "cut")
                     else:
                         self._arrived(sender, item)
-        except (trio.BrokenResourceError, FrameError):
+        except trio.BrokenResourceError, FrameError:
             return
         finally:
             await trio.aclose_forcefully(stream)

@@ -167,7 +167,7 @@ def _repeats_payload(before: Payload, payload: Payload) -> bool:
 def _is_counter(old: Value, new: Value) -> bool:
     """Return True if two different values may be two readings of a counter."""
     if isinstance(old, bytes) and isinstance(new, bytes) and len(old) == len(new):
-        return old[:1] == new[:1] and sum(map(ne, old, new)) <= _COUNTER_BYTES
+        return old[:1] == new[:1] and sum(map(ne, old, new, strict=False)) <= _COUNTER_BYTES
     return type(old) is type(new) is int
 
 

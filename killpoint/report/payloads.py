@@ -133,7 +133,7 @@ def _read_structured(data: bytes) -> Payload | None:
     decode = json.loads if data[:1] in (b"{", b"[") else msgspec.msgpack.decode
     try:
         value = decode(data)
-    except (ValueError, TypeError, OverflowError, RecursionError, msgspec.DecodeError):  # not a ValueError in an old msgspec
+    except ValueError, TypeError, OverflowError, RecursionError, msgspec.DecodeError:  # not a ValueError in an old msgspec
         return None
     if isinstance(value, dict) and value and all(isinstance(key, str) for key in value):
         return _describe_object(value)

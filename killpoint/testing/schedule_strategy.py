@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from random import Random
-from typing import Any, TypeVar
+from typing import Any
 
 from hypothesis import strategies as st
 
@@ -21,7 +21,6 @@ __all__ = ["KEEP", "GeneratedSchedules", "uniform_integers"]
 
 exclude_own_constants()
 
-_T = TypeVar("_T")
 
 KEEP = 1 - 2**-24
 """The probability of keeping an action.  The choice exists only so that Hypothesis's shrinker can flip it."""
@@ -32,11 +31,11 @@ def uniform_integers() -> st.SearchStrategy[int]:
     return st.binary(min_size=6, max_size=6).map(int.from_bytes)
 
 
-class GeneratedSchedules(WeightedStrategy[_T]):
+class GeneratedSchedules[T](WeightedStrategy[T]):
     """A strategy that draws a schedule number, generates that schedule, and returns the result of passing it to `wrap`."""
 
     def __init__(
-        self, scenario: type[Scenario], mutant: str | None, budget: str | None, nemesis: str | NemesisLike | None, wrap: Callable[..., _T]
+        self, scenario: type[Scenario], mutant: str | None, budget: str | None, nemesis: str | NemesisLike | None, wrap: Callable[..., T]
     ) -> None:
         super().__init__()
         self._scenario, self._mutant, self._budget, self._nemesis, self._wrap = scenario, mutant, budget, nemesis, wrap
@@ -44,7 +43,7 @@ class GeneratedSchedules(WeightedStrategy[_T]):
     def __repr__(self) -> str:
         return f"schedules({self._scenario.__name__})"
 
-    def build(self, draw: Callable[..., Any], draw_boolean: Callable[[float], bool]) -> _T:
+    def build(self, draw: Callable[..., Any], draw_boolean: Callable[[float], bool]) -> T:
         """Draw the number, then the arguments, then which actions stay."""
 
         def argument(random: Random, description: object) -> Value:

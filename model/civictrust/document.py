@@ -21,7 +21,7 @@ from decimal import Decimal, InvalidOperation
 from enum import StrEnum
 from functools import lru_cache, wraps
 from hashlib import sha256
-from typing import NoReturn, TypeVar
+from typing import NoReturn
 
 import msgspec
 import rfc8785
@@ -116,11 +116,7 @@ class Signed(msgspec.Struct, frozen=True):
         return self.document.key
 
 
-Given = TypeVar("Given", bound=Hashable)
-Made = TypeVar("Made")
-
-
-def _cache_by_size(size: Callable[[Given], int]) -> Callable[[Callable[[Given], Made]], Callable[[Given], Made]]:
+def _cache_by_size[Made, Given: Hashable](size: Callable[[Given], int]) -> Callable[[Callable[[Given], Made]], Callable[[Given], Made]]:
     """Return a decorator that caches many small arguments but few large ones.  Nodes in one process handle the same documents."""
 
     def decorate(function: Callable[[Given], Made]) -> Callable[[Given], Made]:

@@ -56,7 +56,7 @@ def verify(public: bytes, message: bytes, signature: bytes) -> bool:
         return True
     try:
         Ed25519PublicKey.from_public_bytes(public).verify(signature, message)
-    except (InvalidSignature, ValueError):
+    except InvalidSignature, ValueError:
         return False
     return True
 

@@ -207,7 +207,7 @@ class Ledger:
 
     def _apply_issue_command(self, index: int, command: tuple[Any, ...]) -> tuple[str, Value]:
         # This is the hot path.  A `match` with a class pattern per field would double its cost.
-        if len(command) not in (5, 7) or not all(map(isinstance, command, ISSUE)):  # type: ignore[arg-type]
+        if len(command) not in (5, 7) or not all(map(isinstance, command, ISSUE, strict=False)):  # type: ignore[arg-type]
             return "rejected", "unknown command"
         _, request, key, digest, signature, *longer = command
         if not longer:

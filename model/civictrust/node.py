@@ -568,7 +568,7 @@ class CivicTrustNode:
                 outcome = await self.host.request(leader, ("append", request, command), timeout=1.0)
             else:
                 return None
-        except (trio.TooSlowError, NotLeaderError, LeadershipLostError):
+        except trio.TooSlowError, NotLeaderError, LeadershipLostError:
             return None
         assert isinstance(outcome, tuple)
         return outcome if outcome[0] in ("issued", "aborted", "rejected") else None
@@ -578,7 +578,7 @@ class CivicTrustNode:
         with trio.move_on_after(1.0):
             try:
                 await self.raft.propose(command)
-            except (NotLeaderError, LeadershipLostError):
+            except NotLeaderError, LeadershipLostError:
                 return
 
     def _require_leadership(self) -> None:

@@ -6,7 +6,7 @@ Stored data (logs and snapshots) is versioned.
 
 from __future__ import annotations
 
-from typing import Annotated, TypeAlias
+from typing import Annotated
 
 import msgspec
 
@@ -25,7 +25,7 @@ from .messages import (
 
 __all__ = ["decode_message", "encode_message"]
 
-_Count: TypeAlias = Annotated[int, msgspec.Meta(ge=0)]
+type _Count = Annotated[int, msgspec.Meta(ge=0)]
 
 
 class _Wire(msgspec.Struct, frozen=True, array_like=True, tag_field="kind"):
@@ -96,9 +96,7 @@ class _SnapshotReply(_Wire, frozen=True, array_like=True, tag="snapshot-reply"):
     received: _Count
 
 
-_AnyWire: TypeAlias = (
-    _Append | _AppendReply | _Forgotten | _VoteRequest | _CandidateRequest | _VoteReply | _InstallSnapshot | _SnapshotReply
-)
+type _AnyWire = _Append | _AppendReply | _Forgotten | _VoteRequest | _CandidateRequest | _VoteReply | _InstallSnapshot | _SnapshotReply
 _WIRES: dict[type[RaftMessage], type[_Wire]] = {
     AppendReply: _AppendReply,
     Forgotten: _Forgotten,

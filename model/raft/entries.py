@@ -6,7 +6,6 @@ Commands are encoded separately, so that a state machine whose commands are stru
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TypeAlias
 
 import msgspec
 
@@ -17,8 +16,8 @@ from .sessions import Request
 
 __all__ = ["Decode", "Encode", "ReadEntry", "StoredEntry", "decode_value", "encode_value", "load_entry", "store_entry"]
 
-Encode: TypeAlias = Callable[[Value], bytes]
-Decode: TypeAlias = Callable[[bytes], Value]
+type Encode = Callable[[Value], bytes]
+type Decode = Callable[[bytes], Value]
 
 encode_value: Encode = msgspec.msgpack.Encoder().encode
 """The default command encoder.  Commands that are structs also need a `decode` that knows their types."""

@@ -12,7 +12,6 @@ A snapshot includes the session table.  Otherwise a request retried after compac
 from __future__ import annotations
 
 import struct
-from typing import TypeAlias
 from zlib import crc32
 
 import msgspec
@@ -27,7 +26,7 @@ MARK = b"KSN"
 _CHECKSUM = struct.Struct("<I")
 _BODY = len(MARK) + 1 + _CHECKSUM.size
 
-SessionRow: TypeAlias = tuple[str, int, Value]
+type SessionRow = tuple[str, int, Value]
 """A client's name, a request number and the request's result."""
 
 

@@ -46,7 +46,7 @@ class Flush:
         """
         try:
             return self._write_changes(view, number, sequence, lost)
-        except (OSError, ShardexError):
+        except OSError, ShardexError:
             self.discard()
             raise
 

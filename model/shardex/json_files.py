@@ -111,7 +111,7 @@ def _is_unfinished(line: str) -> bool:
     """Return whether a line starts a value that continues on later lines."""
     try:
         json.loads(line)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return line.lstrip().startswith(("[", "{")) and not line.rstrip().endswith("}")
     return False
 
@@ -120,7 +120,7 @@ def _parse_line(path: Path, number: int, text: str) -> Any:
     try:
         try:
             return msgspec.json.decode(text)
-        except (msgspec.DecodeError, UnicodeEncodeError):
+        except msgspec.DecodeError, UnicodeEncodeError:
             return json.loads(text)  # it accepts NaN, so that the error can name the number
     except (ValueError, RecursionError) as error:
         raise _build_error(path, number, error) from None

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from typing import Any, TypeAlias
+from typing import Any
 
 import msgspec
 
@@ -25,7 +25,7 @@ __all__ = ["PATH", "Change", "check_readable", "decode_apply", "encode_apply", "
 
 PATH = "/killpoint.statehouse.v1.Transactions/Apply"
 
-Change: TypeAlias = tuple[str, str, str, bytes | None]
+type Change = tuple[str, str, str, bytes | None]
 """A record's namespace, agent id and key, and its new value as JSON text or None for a delete."""
 
 _encode_text = msgspec.json.Encoder().encode
@@ -54,7 +54,7 @@ def encode_text(value: dict[str, Any]) -> bytes:
         text = _encode_text(value)
         if decode_value(text) == value and not _is_doubtful(value, text):
             return text
-    except (TypeError, ValueError, OverflowError, RecursionError):
+    except TypeError, ValueError, OverflowError, RecursionError:
         pass  # `round_trip_value` below raises the precise error
     return _encode_text(round_trip_value(value))
 

@@ -32,7 +32,7 @@ from contextlib import aclosing, suppress
 from dataclasses import dataclass
 from itertools import count
 from types import TracebackType
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 import trio
 
@@ -101,9 +101,6 @@ class ReplayEvent:
     txn_id: str
     commit_ts: int
     operations: list[Operation]
-
-
-A = TypeVar("A")
 
 
 class Statehouse:
@@ -180,7 +177,7 @@ class Statehouse:
 
     async def replay(
         self, agent_id: str, start_ts: int | None = None, end_ts: int | None = None, namespace: str | None = None
-    ) -> AsyncGenerator[ReplayEvent, None]:
+    ) -> AsyncGenerator[ReplayEvent]:
         """Yield an agent's committed transactions in order, from `start_ts` to `end_ts` inclusive.
 
         If the connection breaks, the replay resumes on a new one.  Each commit is one event, even if the daemon sends it in several
@@ -213,7 +210,7 @@ class Statehouse:
 
     # -- calls ----------------------------------------------------------------------------------------
 
-    async def _call_method(
+    async def _call_method[A](
         self, method: str, request: object, answer: type[A], error_type: type[StatehouseError] = StatehouseError, *, repeat: bool = True
     ) -> A:
         """Encode `request`, send it with `_send_with_retries`, and decode the response as the type `answer`."""

@@ -210,7 +210,7 @@ class Engine:
         except OSError as error:
             engine._release_resources()
             raise explain(engine._directory, error) from error
-        except (DamageError, DirectoryError):
+        except DamageError, DirectoryError:
             engine._release_resources()
             raise
         finally:
@@ -567,7 +567,7 @@ class Engine:
         try:
             with trio.CancelScope(shield=True):
                 await self._run_between_commits(self._storage.probe, self.failures.size)
-        except (OSError, StorageError, DamageError):
+        except OSError, StorageError, DamageError:
             self.failures.record_failed_probe(trio.current_time())
         except Exception as error:  # noqa: BLE001  # logged here, and raised by the engine's owner
             self._stop_after_defect(error)
@@ -785,9 +785,7 @@ class Engine:
         """Return the same records as `scan`, but leave the values as JSON text, which is faster."""
         return self._records.scan((namespace or DEFAULT_NAMESPACE, agent_id), prefix)
 
-    async def replay(
-        self, namespace: str, agent_id: str, start_ts: int | None = None, end_ts: int | None = None
-    ) -> AsyncGenerator[Event, None]:
+    async def replay(self, namespace: str, agent_id: str, start_ts: int | None = None, end_ts: int | None = None) -> AsyncGenerator[Event]:
         """Yield an agent's transactions in order, from `start_ts` to `end_ts` inclusive.  Omit those committed after the replay starts.
 
         Raises:

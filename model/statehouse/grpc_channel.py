@@ -84,7 +84,7 @@ class Channel:
             raise LostError(f"the call returned OK with {len(answers)} responses instead of one")
         return answers[0]
 
-    async def stream(self, block: bytes, request: bytes) -> AsyncGenerator[bytes, None]:
+    async def stream(self, block: bytes, request: bytes) -> AsyncGenerator[bytes]:
         """Send a request with the headers `block`, and yield the response messages as they arrive.
 
         Raises:

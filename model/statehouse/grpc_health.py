@@ -68,7 +68,7 @@ class Health:
         else:
             reply(encode())
 
-    async def _stream_status(self, data: bytes) -> AsyncGenerator[bytes, None]:
+    async def _stream_status(self, data: bytes) -> AsyncGenerator[bytes]:
         """Stream the status and its changes.  End the stream with NOT_SERVING at shutdown, so that it does not delay the shutdown."""
         known = _read_service(data) in self._services
         sent = ""
@@ -104,7 +104,7 @@ async def _cancel_after(event: trio.Event, scope: trio.CancelScope) -> None:
 def _read_service(data: bytes) -> str:
     try:
         return str(_Request.FromString(data).service)
-    except (DecodeError, UnicodeDecodeError):
+    except DecodeError, UnicodeDecodeError:
         raise RpcError(Status.INTERNAL, "the bytes are not a valid HealthCheckRequest message") from None
 
 

@@ -16,7 +16,6 @@ import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from struct import Struct
-from typing import TypeAlias
 
 try:
     from hpack import Decoder, HPACKError
@@ -112,7 +111,7 @@ class GoAway:
     text: str
 
 
-Event: TypeAlias = Fields | Data | Reset | GoAway
+type Event = Fields | Data | Reset | GoAway
 
 
 class _ProtocolViolation(Exception):  # noqa: N818  # never leaves this module

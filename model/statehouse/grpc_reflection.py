@@ -24,7 +24,7 @@ def build_reflection_methods() -> dict[str, Method]:
 def _answer_reflection_request(request_type: Any, response_type: Any, data: bytes) -> bytes:
     try:
         request = request_type.FromString(data)
-    except (DecodeError, UnicodeDecodeError):
+    except DecodeError, UnicodeDecodeError:
         raise RpcError(Status.INTERNAL, "the bytes are not a valid ServerReflectionRequest message") from None
     kind = request.WhichOneof("message_request")
     if kind is None:

@@ -23,7 +23,6 @@ from contextlib import aclosing, suppress
 from dataclasses import dataclass, field
 from functools import partial
 from math import inf
-from typing import TypeAlias
 
 import trio
 
@@ -33,7 +32,7 @@ from .grpc_status import MESSAGE_LIMIT, RpcError, Status, build_trailers, frame,
 __all__ = ["ClientInputSignal", "DuplexMethod", "Lasting", "Method", "Prompt", "Reply", "Server", "Streaming"]
 
 
-Reply: TypeAlias = Callable[[bytes | Exception], None]
+type Reply = Callable[[bytes | Exception], None]
 """A callback that takes a call's response or error.  Call it once."""
 
 
@@ -55,7 +54,7 @@ class Lasting:
 class Streaming:
     """Answers with any number of messages.  Set `eager` if the next message may take long, so that each is sent at once."""
 
-    answer: Callable[[bytes], AsyncGenerator[bytes, None]]
+    answer: Callable[[bytes], AsyncGenerator[bytes]]
     eager: bool = False
 
 
@@ -66,7 +65,7 @@ class DuplexMethod:
     answer: Callable[[bytes], bytes]
 
 
-Method: TypeAlias = Prompt | Lasting | Streaming | DuplexMethod
+type Method = Prompt | Lasting | Streaming | DuplexMethod
 
 SILENCE = 60.0
 """Seconds of silence after which a client is pinged."""
@@ -453,7 +452,7 @@ class _Connection:
         if self._unfinished > UNFINISHED:
             self._fail_call(call, RpcError(Status.RESOURCE_EXHAUSTED, _TOO_MUCH))
 
-    async def _answer_duplex_requests(self, call: _CallState, method: DuplexMethod) -> AsyncGenerator[bytes, None]:
+    async def _answer_duplex_requests(self, call: _CallState, method: DuplexMethod) -> AsyncGenerator[bytes]:
         while call.body or not call.began:
             found = read_message(call.body, MESSAGE_LIMIT)
             if found is not None:
@@ -501,7 +500,7 @@ class _Connection:
             self._send_response(call, answer)
         self.flush_output()
 
-    async def _stream_answer(self, call: _CallState, start: Callable[[], AsyncGenerator[bytes, None]], eager: bool) -> None:
+    async def _stream_answer(self, call: _CallState, start: Callable[[], AsyncGenerator[bytes]], eager: bool) -> None:
         """Send the messages of a generator.  With `eager`, send each one immediately.  Otherwise batch them up to `Server.portion` bytes."""
         http, stream, portion = self.http, call.stream, self._server.portion
         if stream not in self._calls:  # it was reset, or has failed, before this task started

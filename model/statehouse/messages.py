@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, fields
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from .descriptors import DecodeError, find_class
 from .values import ORDERED_POOL, Json, MalformedError, UnparsableError, check_text, read_object, round_trip_value, write_object
@@ -211,8 +211,6 @@ class ReplayEvent:
 
 # -- conversion ---------------------------------------------------------------------------------------
 
-M = TypeVar("M")
-
 
 class _Field(NamedTuple):
     """A field of a dataclass.  `kind` is `str`, `int`, `bool`, `dict` for a JSON object, or the dataclass of a nested message."""
@@ -279,7 +277,7 @@ def encode(message: object) -> bytes:
     return data
 
 
-def decode(kind: type[M], data: bytes) -> M:
+def decode[M](kind: type[M], data: bytes) -> M:
     """Read a message of this dataclass.
 
     Raises:
@@ -352,7 +350,7 @@ def _fill_protobuf(wire: Any, message: object) -> None:
         else:
             try:
                 setattr(wire, name, kind(value) if isinstance(value, int) else value)
-            except (TypeError, ValueError):
+            except TypeError, ValueError:
                 raise MalformedError(f"{value!r:.60} is not an unsigned 64-bit integer") from None
 
 
@@ -367,11 +365,11 @@ def _extend_repeated_field(container: Any, kind: type[Any], items: Iterable[Any]
 def _parse_protobuf(kind: type[Any], data: bytes) -> Any:
     try:
         return _LAYOUTS[kind].wire_type.FromString(data)
-    except (DecodeError, UnicodeDecodeError):  # the library's own wording differs between its versions
+    except DecodeError, UnicodeDecodeError:  # the library's own wording differs between its versions
         raise UnparsableError(f"the bytes are not a valid {_WIRE_NAMES[kind]} message, or it is nested too deeply") from None
 
 
-def _from_wire(kind: type[M], wire: Any) -> M:
+def _from_wire[M](kind: type[M], wire: Any) -> M:
     values: list[Any] = []
     for name, of, repeated, optional in _LAYOUTS[kind].fields:
         value = getattr(wire, name)

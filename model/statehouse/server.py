@@ -11,7 +11,7 @@ import socket
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import aclosing
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 import trio
 
@@ -67,8 +67,6 @@ LARGE = 100_000
 BACKLOG = 1024
 """The size of the listen backlog."""
 
-R = TypeVar("R")
-
 
 def explain(error: Exception) -> RpcError | None:
     """Convert an exception into the error for the client.  Return None if the exception is unexpected."""
@@ -81,7 +79,7 @@ def explain(error: Exception) -> RpcError | None:
     return None
 
 
-def _make_prompt_method(request_type: type[R], answer: Callable[[R], object]) -> Prompt:
+def _make_prompt_method[R](request_type: type[R], answer: Callable[[R], object]) -> Prompt:
     return Prompt(lambda data: m.encode(answer(m.decode(request_type, data))))
 
 
@@ -183,7 +181,7 @@ class Service:
 
         return encode_response if sum(len(cell.value or b"") for _, cell in cells) > LARGE else encode_response()
 
-    async def _handle_replay(self, data: bytes) -> AsyncGenerator[bytes, None]:
+    async def _handle_replay(self, data: bytes) -> AsyncGenerator[bytes]:
         request = m.decode(m.ReplayRequest, data)
         async with aclosing(self.engine.replay(request.namespace, request.agent_id, request.start_ts, request.end_ts)) as events:
             async for event in events:

@@ -4,18 +4,16 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Iterator
-from typing import TypeVar
 
 import msgspec
 
 __all__ = ["decode_members", "split_members"]
 
-T = TypeVar("T")
 
 _TOKEN = re.compile(rb'"(?:[^"\\]++|\\.)*+"?|[{}]', re.DOTALL)
 
 
-def decode_members(parts: Iterable[bytes], opening: bytes, decode: Callable[[bytes], T]) -> Iterator[T]:
+def decode_members[T](parts: Iterable[bytes], opening: bytes, decode: Callable[[bytes], T]) -> Iterator[T]:
     """Yield the result of `decode` for consecutive batches of members, each as an object of its own.
 
     Args:
@@ -45,7 +43,7 @@ def decode_members(parts: Iterable[bytes], opening: bytes, decode: Callable[[byt
     yield decode(b"".join((b"{", *pending, b"}")))
 
 
-def _decode_whole_members(text: bytes, opening: bytes, decode: Callable[[bytes], T]) -> tuple[int, T | None]:
+def _decode_whole_members[T](text: bytes, opening: bytes, decode: Callable[[bytes], T]) -> tuple[int, T | None]:
     """Decode the members before a comma between two members.  Return the comma's offset and the result, or None without such a comma.
 
     A wrong guess does no harm, because text that ends inside a member never decodes.

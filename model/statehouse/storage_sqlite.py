@@ -366,7 +366,7 @@ class SqliteStorage:
         """Return the first transactions of a query's result, until they have `BATCH_BYTES`."""
         return [self._decode_transaction(*row) for row in self._query_rows(query, *arguments)]
 
-    def _query_rows(self, query: str, *arguments: object) -> list[Any]:
+    def _query_rows(self, query: str, *arguments: Any) -> list[Any]:
         batch = []
         size = 0
         rows: Any

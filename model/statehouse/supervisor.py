@@ -146,7 +146,7 @@ class Process:
             return 0
         try:
             pages = Path(f"/proc/{self._process.pid}/statm").read_text("ascii").split()[1]
-        except (OSError, IndexError):
+        except OSError, IndexError:
             return 0
         return int(pages) * os.sysconf("SC_PAGE_SIZE")
 

@@ -11,14 +11,14 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from copy import deepcopy
 from math import inf, isfinite
-from typing import Any, TypeAlias
+from typing import Any
 
 from .descriptors import STATEHOUSE, STRUCT, build_pool, find_class
 
 __all__ = ["DEPTH", "MOST", "ORDERED_POOL", "Json", "MalformedError", "UnparsableError"]
 __all__ += ["check_text", "read_object", "round_trip_value", "write_object"]
 
-Json: TypeAlias = "bool | int | float | str | Sequence[Json] | Mapping[str, Json] | None"
+type Json = "bool | int | float | str | Sequence[Json] | Mapping[str, Json] | None"
 
 DEPTH = 96
 """Levels of nested messages in a value.  Protobuf parsers accept 100, and a replay event wraps a value in two."""

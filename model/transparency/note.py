@@ -154,7 +154,7 @@ def decode_base64(text: str, what: str) -> bytes:
     """
     try:
         data = b64decode(text, validate=True)
-    except (Base64Error, ValueError):
+    except Base64Error, ValueError:
         data = b""
     if not data or b64encode(data).decode() != text:
         raise NoteError(f"{what} is not base64: {text[:80]!r}")
@@ -216,6 +216,6 @@ def _sign(secret: bytes, message: bytes) -> bytes:
 def _is_valid_signature(public: bytes, message: bytes, signature: bytes) -> bool:
     try:
         Ed25519PublicKey.from_public_bytes(public).verify(signature, message)
-    except (InvalidSignature, ValueError):
+    except InvalidSignature, ValueError:
         return False
     return True

@@ -14,7 +14,7 @@ import msgspec
 
 from .ordinary import Directory
 from .report import Damage, DamageError
-from .segment import FIRST_FRAME, VERSION, Data, Ending, Header, Stretch, Survey, compute_epoch_seed, read_stretch
+from .segment import FIRST_FRAME, VERSION, Ending, Header, Stretch, Survey, compute_epoch_seed, read_stretch
 
 __all__ = ["SPARE", "Segment", "find_segments", "judge", "parse_segment_names"]
 
@@ -46,7 +46,7 @@ class Segment(msgspec.Struct):
         """The initial value of the segment's checksums."""
         return compute_epoch_seed(self.epoch)
 
-    def records(self, data: Data, start: int) -> Generator[tuple[int, Data], None, None]:
+    def records[Data: (bytes, memoryview)](self, data: Data, start: int) -> Generator[tuple[int, Data]]:
         """Yield (number, record) for each readable record in `data`, from number `start` on.
 
         Raises:

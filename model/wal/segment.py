@@ -37,7 +37,7 @@ import struct
 from collections.abc import Generator, Sequence
 from enum import StrEnum
 from functools import cache
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 from zlib import crc32
 
 __all__ = [
@@ -74,8 +74,6 @@ _FRAME = struct.Struct("<4sIIIIQ")
 _SUMMED = struct.Struct("<IIIQ")
 _START = struct.Struct("<4sI")
 _END = bytes(FRAME_SIZE)
-
-Data = TypeVar("Data", bytes, memoryview)
 
 
 class Header(NamedTuple):
@@ -179,7 +177,9 @@ def closing_mark(sequence: int, offset: int, seed: int) -> bytes:
     return _START.pack(CLOSED, crc32(summed, seed ^ offset)) + summed
 
 
-def read_stretch(data: Data, stretch: Stretch, seed: int, start: int = 0) -> Generator[tuple[int, Data], None, int]:
+def read_stretch[Data: (bytes, memoryview)](
+    data: Data, stretch: Stretch, seed: int, start: int = 0
+) -> Generator[tuple[int, Data], None, int]:
     """Yield (number, record) for the records of a stretch, from number `start` on.
 
     The generator returns the number after the last valid record.  That is less than `stretch.stop` if the data has changed since the

@@ -17,7 +17,7 @@ import sys
 import warnings
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from typing import Any, NoReturn, TypeVar
+from typing import Any, NoReturn
 
 from .interruption import check_watcher
 
@@ -26,7 +26,6 @@ if hasattr(os, "fork"):
 
 __all__ = ["ForkServer", "NoAnswerError", "is_served", "unpack"]
 
-_Result = TypeVar("_Result")
 
 _served_classes: dict[int, type] = {}
 """In a server and its children, the classes that existed at the fork, by address."""
@@ -73,7 +72,7 @@ class ForkServer:
             raise NoAnswerError from error
         return packed.getvalue()
 
-    def call(self, function: Callable[[], _Result]) -> _Result:
+    def call[Result](self, function: Callable[[], Result]) -> Result:
         """Return the result of a function in a new child.  Both are pickled.  The child is killed if the wait is interrupted.
 
         Raises:

@@ -8,7 +8,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable
 from functools import cache
-from typing import TYPE_CHECKING, Generic, TypeVar
+from typing import TYPE_CHECKING
 
 from .phrases import escape_unprintable
 
@@ -17,14 +17,12 @@ if TYPE_CHECKING:
 
 __all__ = ["PluginError", "PluginGroup", "list_entry_points"]
 
-T = TypeVar("T")
-
 
 class PluginError(ValueError):
     """An entry point cannot be used."""
 
 
-class PluginGroup(Generic[T]):
+class PluginGroup[T]:
     """The entry points of one group, each imported on first use.
 
     Args:

@@ -7,7 +7,6 @@ counters instead of times.  Its operations are then shown with event indices: `#
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import TypeAlias
 
 from ..history import Operation
 
@@ -20,7 +19,7 @@ __all__ = [
     "in_history",
 ]
 
-Places: TypeAlias = Callable[[Sequence[Operation]], Sequence[str]]
+type Places = Callable[[Sequence[Operation]], Sequence[str]]
 """A function that returns each operation's location in its file, such as `line 12`."""
 
 DENSEST = 1e-6

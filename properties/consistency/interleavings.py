@@ -22,7 +22,6 @@ unique values (Gibbons & Korach 1997).
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Mapping, Sequence
-from typing import TypeAlias
 
 from ..history import Operation, Value
 from ..linearizability.transitions import TransitionTable
@@ -30,10 +29,10 @@ from ..specification import Refusal, Specification, State, call_of
 
 __all__ = ["Awaiting", "Interleavings", "Required"]
 
-Required: TypeAlias = Mapping[int, Sequence[tuple[str, int]]]
+type Required = Mapping[int, Sequence[tuple[str, int]]]
 """Maps an operation id to pairs (process, n).  The first n operations of that process must precede the operation."""
 
-Awaiting: TypeAlias = Mapping[tuple[Hashable, Value], Sequence[tuple[str, int]]]
+type Awaiting = Mapping[tuple[Hashable, Value], Sequence[tuple[str, int]]]
 """Maps (partition, state) to pairs (process, n).  The first n operations of that process must be placed before the state changes."""
 
 MAX_CACHED = 500_000
@@ -42,7 +41,7 @@ MAX_CACHED = 500_000
 SMALL = 400
 """The maximum history length for which `may_enable` pruning is used."""
 
-Frame: TypeAlias = tuple[tuple[int, ...], tuple[int, ...], int]
+type Frame = tuple[tuple[int, ...], tuple[int, ...], int]
 """A stack frame: the position of each process, the state of each partition, and the index of the next candidate."""
 
 

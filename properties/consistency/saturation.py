@@ -113,7 +113,7 @@ class Saturation:
             clock = clocks[node]
             clock[self._process[node]] = max(clock[self._process[node]], self._place[node])
             for target in self._successors[node]:
-                clocks[target] = [*map(max, clocks[target], clock)]
+                clocks[target] = [*map(max, clocks[target], clock, strict=False)]
         return clocks
 
     def _compute_earliest_successors(self, order: Sequence[int]) -> list[list[int]]:
@@ -123,7 +123,7 @@ class Saturation:
         for node in reversed(order):
             clock = clocks[node]
             for target in self._successors[node]:
-                clock = [*map(min, clock, clocks[target])]
+                clock = [*map(min, clock, clocks[target], strict=False)]
             clock[self._process[node]] = self._place[node]
             clocks[node] = clock
         return clocks

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import TypeAlias
 
 from ..history import Complete, Event, HistoryError, Invoke, Operation, Value, operation_of, render
 from ..judged import Need
@@ -11,7 +10,7 @@ from ..judged import Need
 __all__ = ["NEVER_CALM", "SHOWN", "Pairing", "Selector", "arguments_of", "exemption_reason", "format_items", "need_selection", "results_of"]
 __all__ += ["selector_name"]
 
-Selector: TypeAlias = Callable[[Operation], Iterable[Value] | None]
+type Selector = Callable[[Operation], Iterable[Value] | None]
 """A function that returns an operation's items, or None if it does not apply to the operation.  An empty result means "found no items"."""
 
 SHOWN = 8

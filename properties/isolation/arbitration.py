@@ -19,7 +19,6 @@ from bisect import bisect_right
 from collections.abc import Container, Hashable, Iterable, Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from types import MappingProxyType
-from typing import TypeAlias
 
 from .paths import find_parents, trace_path
 from .scc import strong_components
@@ -34,7 +33,7 @@ NONE: Mapping[int, Container[int]] = MappingProxyType({})
 EFFORT = 400_000
 """The maximum number of edges to examine while looking for a shorter cycle."""
 
-Edge: TypeAlias = tuple[int, int, int]
+type Edge = tuple[int, int, int]
 """Source, target and cause.  The cause is a reader's node number, or a negative edge kind that the caller defines."""
 
 
@@ -155,7 +154,7 @@ class Visibility:
         ready = [node for node, count in enumerate(waiting) if not count]
         for node in ready:
             known = [clock for other in predecessors[node] if (clock := clocks[other]) is not None]
-            clock = [*map(max, *known)] if len(known) > 1 else known[0].copy() if known else nothing.copy()
+            clock = [*map(max, *known, strict=False)] if len(known) > 1 else known[0].copy() if known else nothing.copy()
             for key, writer, seen in reads[node] if node < len(reads) else ():
                 before_it = nothing if writer == INITIAL_WRITER else clocks[seen]
                 assert before_it is not None, "a writer precedes its readers"

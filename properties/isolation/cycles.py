@@ -29,7 +29,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from operator import eq
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from .arbitration import reconstruct_path
 from .dependencies import FREE, KIND, PROCESS, REALTIME, RW, SHIFT, WR, WW, Dependencies, Successors
@@ -38,10 +38,10 @@ from .scc import strong_components
 
 __all__ = ["Cycle", "classify_cycles"]
 
-Edge: TypeAlias = tuple[int, int, int]
+type Edge = tuple[int, int, int]
 """A triple (source, target, kind)."""
 
-Cycle: TypeAlias = tuple[Edge, ...]
+type Cycle = tuple[Edge, ...]
 """A closed sequence of edges.  Each edge starts where the previous one ends."""
 
 EFFORT = 200_000
@@ -229,7 +229,7 @@ def _step_any_nonadjacent_rw(memory: int, kind: int) -> int | None:
     return 2 if memory and then == 0 else then
 
 
-Rule: TypeAlias = tuple[int, Callable[[int, int], int | None]]
+type Rule = tuple[int, Callable[[int, int], int | None]]
 """An automaton over edge kinds: the number of states and the transition function.  It starts in state 0, and None rejects an edge."""
 
 CYCLE_RULES: Mapping[str, Rule] = {"G-nonadjacent": (2, _step_no_adjacent_rw)}

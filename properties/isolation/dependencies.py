@@ -26,7 +26,6 @@ An edge is stored as `target << 3 | kind` in its source's list.  Cost: linear in
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import TypeAlias
 
 from ..history import Value
 from .scc import strong_components
@@ -43,7 +42,7 @@ SHIFT, KIND = 3, 7
 NEVER = 1 << 62
 """The completion index of a transaction whose outcome is unknown."""
 
-Successors: TypeAlias = list[list[int]]
+type Successors = list[list[int]]
 """An adjacency list of packed edges."""
 
 

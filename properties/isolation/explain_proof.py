@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import combinations, pairwise
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from ..history import Value
 from .anomalies import Anomaly, EdgeExplanation, Step
@@ -31,10 +31,10 @@ MAX_DEPTH = 3
 EFFORT = 200_000
 """The maximum total number of edges over all attempted cases."""
 
-Event: TypeAlias = tuple[int, bool]
+type Event = tuple[int, bool]
 """A pair (transaction, is_commit)."""
 
-Edge: TypeAlias = tuple[Event, Event]
+type Edge = tuple[Event, Event]
 
 
 class EdgeCause(NamedTuple):
@@ -45,7 +45,7 @@ class EdgeCause(NamedTuple):
     needs: tuple[Edge, ...] = ()
 
 
-Edges: TypeAlias = Mapping[Edge, EdgeCause]
+type Edges = Mapping[Edge, EdgeCause]
 """The edges that hold, each with its justification."""
 
 

@@ -3,16 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from typing import TypeVar
 
 __all__ = ["find_parents", "trace_path"]
 
-_Node = TypeVar("_Node")
 
-
-def find_parents(successors: Callable[[_Node], Iterable[_Node]], start: _Node, end: _Node) -> dict[_Node, _Node]:
+def find_parents[Node](successors: Callable[[Node], Iterable[Node]], start: Node, end: Node) -> dict[Node, Node]:
     """Search from `start` until an edge reaches `end`.  Return the parent of each node that an edge has reached."""
-    parents: dict[_Node, _Node] = {}
+    parents: dict[Node, Node] = {}
     found = [start]
     for node in found:
         for other in successors(node):
@@ -24,7 +21,7 @@ def find_parents(successors: Callable[[_Node], Iterable[_Node]], start: _Node, e
     return parents
 
 
-def trace_path(parents: Mapping[_Node, _Node], start: _Node, end: _Node) -> list[_Node]:
+def trace_path[Node](parents: Mapping[Node, Node], start: Node, end: Node) -> list[Node]:
     """Return the nodes from `start` to `end`, inclusive.  If the two are equal, return the cycle."""
     nodes = [end, parents[end]]
     while nodes[-1] != start:

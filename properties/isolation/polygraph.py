@@ -28,7 +28,7 @@ from bisect import bisect_left, bisect_right, insort
 from collections.abc import Hashable, Iterable
 from collections.abc import Sequence as Row
 from itertools import pairwise
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from .topological_order import TopologicalOrder
 
@@ -39,7 +39,7 @@ NOBODY = -1
 HINT_BUDGET = 100
 """The number of steps per event after which decisions follow the current order instead of the hints."""
 
-Edge: TypeAlias = tuple[int, int]
+type Edge = tuple[int, int]
 
 
 class Version(NamedTuple):

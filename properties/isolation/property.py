@@ -141,7 +141,7 @@ class Isolation:
 
     def _kp_ambiguity_reason(self, analysis: Analysis, operations: Sequence[Operation]) -> str:
         writers = [one for one in operations if one.id in analysis.writers]
-        names = map(format_txn_name, writers[:MAX_WRITERS_SHOWN], self.places(writers[:MAX_WRITERS_SHOWN]))
+        names = map(format_txn_name, writers[:MAX_WRITERS_SHOWN], self.places(writers[:MAX_WRITERS_SHOWN]), strict=False)
         return f"{analysis.ambiguous} (written by {' and '.join(names)})"
 
     def _kp_invalid_verdict(self, analysis: Analysis, operations: Sequence[Operation]) -> Verdict:

@@ -25,7 +25,6 @@ each transaction `UNDOS_PER_TRANSACTION` times on average.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import TypeAlias
 
 from ..history import Value
 from .dependencies import NEVER
@@ -43,7 +42,7 @@ NOBODY = NOTHING = -1
 
 NOT_CALLED, CALLED, PLACED = range(3)
 
-Pair: TypeAlias = tuple[int, int]
+type Pair = tuple[int, int]
 """A transaction and another transaction that must precede it."""
 
 

@@ -21,7 +21,6 @@ If the search gives up, the level is reported as undecided.
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from typing import TypeAlias
 
 from .anomalies import Anomaly
 from .commit_order import CommitOrderSearch, LevelSpec
@@ -32,7 +31,7 @@ from .weak import CommitIndex
 
 __all__ = ["strong_anomalies"]
 
-_Search: TypeAlias = CommitOrderSearch | VisibilitySearch
+type _Search = CommitOrderSearch | VisibilitySearch
 
 SHRINK_BUDGET = 100_000
 """The budget for shrinking a refuted set, as the total number of transactions over all attempts."""

@@ -90,7 +90,7 @@ class Transactions(ABC):
                     raise self.malformed_error(operation)
             except SpecificationError:
                 raise
-            except (TypeError, ValueError, IndexError):
+            except TypeError, ValueError, IndexError:
                 raise self.malformed_error(operation) from None
 
     def _record_outcome(self, number: int, operation: Operation) -> int | None:

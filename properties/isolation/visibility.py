@@ -24,7 +24,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from heapq import heapify, heappop, heappush
 from itertools import pairwise
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from ..history import Value
 from .arbitration import INITIAL_WRITER
@@ -47,7 +47,7 @@ MAX_DEPTH = 300
 AT_ONCE = 16
 """The maximum number of edges that one rule derives from one read in one pass.  Most others follow by transitivity."""
 
-Edge: TypeAlias = tuple[int, int]
+type Edge = tuple[int, int]
 
 
 class Read(NamedTuple):

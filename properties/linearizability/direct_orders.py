@@ -16,7 +16,6 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from typing import TypeAlias
 
 from ..history import Operation, Value
 from ..models.queues import FifoQueue
@@ -28,9 +27,9 @@ from .specialized.result import returned
 
 __all__ = ["Expired", "construct_linearization", "is_linearization", "never_expired", "state_after", "states_along"]
 
-Order: TypeAlias = list[Operation]
+type Order = list[Operation]
 
-Expired: TypeAlias = Callable[[], bool]
+type Expired = Callable[[], bool]
 
 LOOK = 256
 """The number of steps between deadline checks."""

@@ -242,7 +242,7 @@ def _format_table(rows: list[tuple[Operation, str]], result_filter: _ResultFilte
 def align_columns(rows: Sequence[Sequence[str]]) -> list[str]:
     """Format rows of strings as lines with aligned columns.  All rows must have the same length."""
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    return ["   ".join(map(str.ljust, row, widths)).rstrip() for row in rows]
+    return ["   ".join(map(str.ljust, row, widths, strict=False)).rstrip() for row in rows]
 
 
 def _format_locations(operations: Sequence[Operation], places: Places | None) -> Sequence[tuple[str, ...]]:

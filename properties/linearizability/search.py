@@ -37,7 +37,6 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from operator import attrgetter
-from typing import TypeAlias
 
 from ..history import Operation
 from ..specification import Refusal, Specification, State, call_of
@@ -47,10 +46,10 @@ from .window import Candidate, Window
 
 __all__ = ["CacheLimit", "LinearizationSearch", "PartialLinearization", "ReplayError"]
 
-Path: TypeAlias = "tuple[Path, int] | None"
+type Path = "tuple[Path, int] | None"
 """The chosen operations as a linked list, newest first, so that branches share their prefix.  Reads placed automatically are omitted."""
 
-Lookahead: TypeAlias = tuple[int, int]
+type Lookahead = tuple[int, int]
 """A lookahead condition (care, helpers) for one refused operation.
 
 It holds for a mask if `care & (mask ^ helpers)` is nonzero: either the operation is already placed, or one that may enable it is not.

@@ -7,22 +7,21 @@ however long the history is.  The lists for a return are built when a search fir
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from typing import TypeAlias
 
 from ..history import Operation
 
 __all__ = ["Candidate", "Pending", "Read", "Window"]
 
-Candidate: TypeAlias = tuple[int, int, int, int, int]
+type Candidate = tuple[int, int, int, int, int]
 """An open operation as (bit, both, earlier, call, number).
 
 `earlier` is the mask of the equal calls that return sooner and must be placed first.  `both` is `bit | earlier`.
 """
 
-Pending: TypeAlias = Candidate
+type Pending = Candidate
 """A `Candidate` for a pending operation.  Pending operations have separate bits, and equal calls are placed in invocation order."""
 
-Read: TypeAlias = tuple[int, int, int]
+type Read = tuple[int, int, int]
 """An open pure operation as (bit, call, number)."""
 
 

@@ -14,7 +14,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Iterable, Sequence
 from itertools import pairwise
-from typing import NamedTuple, Protocol, TypeAlias
+from typing import NamedTuple, Protocol
 
 from ..history import Value
 from ..specification import Call, Refusal, Specification, State
@@ -40,7 +40,7 @@ class Whole(NamedTuple):
 NOWHERE = Place(-1, 0)
 """The single state for all strings that are not a prefix of any result."""
 
-CompactState: TypeAlias = Place | Whole
+type CompactState = Place | Whole
 
 
 class Store(Protocol):

@@ -10,14 +10,14 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from copy import copy
 from dataclasses import dataclass
-from typing import ClassVar, TypeAlias
+from typing import ClassVar
 
 from ..history import Operation, Value, render
 from ..specification import Call, NotEmpty, Refusal, Specification, SpecificationError, State, UnknownFunctionError
 
 __all__ = ["UnorderedQueue"]
 
-Bag: TypeAlias = "frozenset[tuple[Value, int]]"
+type Bag = "frozenset[tuple[Value, int]]"
 """A multiset, as (value, count) pairs."""
 
 EMPTY: Bag = frozenset()

@@ -17,7 +17,7 @@ from collections.abc import Callable, Hashable, Iterable, Sequence
 from functools import partial
 from pathlib import Path
 from types import CodeType
-from typing import Any, NoReturn, TypeVar
+from typing import Any, NoReturn
 
 from ..history import Operation, Outcome, Value, call_text, render
 from ..specification import Call, Refusal, Specification, SpecificationError, State, call_of
@@ -34,8 +34,6 @@ _PYTHON = Path(os.__file__).parent.as_posix() + "/"
 
 DEEPEST = 200
 """The deepest tuple nesting allowed in a value.  Python compares tuples recursively."""
-
-Answer = TypeVar("Answer")
 
 
 def guard_specification(specification: Specification, operations: Sequence[Operation] = ()) -> Specification:
@@ -147,7 +145,7 @@ class Guarded(Specification):
         if following is not None and not isinstance(following, Refusal):
             try:
                 hash(following)
-            except (TypeError, RecursionError):
+            except TypeError, RecursionError:
                 self._require_hashable(following, f"step returned, {self._describe_step(state, call)},", call)
         if asked <= ALWAYS or asked % SOMETIMES == 0:
             if isinstance(following, Refusal):
@@ -232,7 +230,7 @@ class Guarded(Specification):
         """Return the first operation that makes this call, or None."""
         return None if call is None else next((one for one in self._operations if call_of(one) == call), None)
 
-    def _call_guarded(self, function: Callable[[], Answer], what: str, state: State = None, call: Call | None = None) -> Answer:
+    def _call_guarded[Answer](self, function: Callable[[], Answer], what: str, state: State = None, call: Call | None = None) -> Answer:
         try:
             return function()
         except SpecificationError as error:

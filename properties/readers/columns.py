@@ -138,5 +138,6 @@ class ColumnHistory(History):
             completed,
             map(seconds.__getitem__, begun),
             map(seconds.__getitem__, ended),
+            strict=False,
         )
         return operations if in_order else iter(sorted(operations, key=attrgetter("invoked")))

@@ -40,7 +40,7 @@ def parse_block(lines: Sequence[str], separator: str, names: Sequence[str], pars
         cells = dict(zip(names, zip(*rows, strict=True), strict=True))
         numbers = {name: _parse_numbers(cells[name]) for name in ("time", "index") if name in cells}
         columns = {name: _parse_column(cells[name], parse) for name, parse in parsers.items() if name not in numbers}
-    except (csv.Error, ValueError, RecursionError):
+    except csv.Error, ValueError, RecursionError:
         return NO_ROWS
     processes, functions = columns["process"], columns["f"]
     kinds = bytes(

@@ -180,7 +180,7 @@ class CsvTable:
                 source = "".join(self._source)
                 texts = [cell if _is_quoted(cell, source) else text for cell, text in zip(cells, texts, strict=True)]
             try:
-                row = dict(zip(named, map(call, parsers, compress(texts, names)), strict=False))
+                row = dict(zip(named, map(call, parsers, compress(texts, names), strict=False), strict=False))
             except ValueError as wrong:
                 raise self.error(str(wrong)) from None
             yield row

@@ -31,7 +31,7 @@ import re
 from collections.abc import Iterable, Iterator
 from fractions import Fraction
 from itertools import islice
-from typing import Protocol, TypeAlias
+from typing import Protocol
 
 from ..history import Value
 from ..values.snapshots import FrozenDict
@@ -40,13 +40,13 @@ from .errors import ReadError
 
 __all__ = ["BYTES", "EdnReader", "Form", "Text", "as_value", "parse_values"]
 
-Form: TypeAlias = "Value | dict[Value, Value]"
+type Form = "Value | dict[Value, Value]"
 """A top-level element: a dict for a map, otherwise a value."""
 
-Block: TypeAlias = tuple[str, int]
+type Block = tuple[str, int]
 """A block of text and the number of its first line."""
 
-Open: TypeAlias = tuple[str, list[Value], Block, int]
+type Open = tuple[str, list[Value], Block, int]
 """An open bracket, its items so far, and the block and token index at which it was opened."""
 
 BLOCK = 1 << 18

@@ -32,7 +32,6 @@ _BLANK = rb" \t,"
 _ATOM = rb"[" + _PLAIN + rb"]++"
 _STRING = rb'"[ !#-\[\]-~]*+"'
 _FLAT = rb"(?:[" + _PLAIN + _BLANK + rb"]++|" + _STRING + rb")"
-# Use atomic groups instead of `*+`, because possessive groups that fail half-way are buggy before Python 3.11.5.
 _VECTOR = rb"\[(?>" + _FLAT + rb"*)\]"
 for _ in range(2):
     _VECTOR = rb"\[(?>(?:" + _FLAT + rb"|" + _VECTOR + rb")*)\]"

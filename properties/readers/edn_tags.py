@@ -35,7 +35,7 @@ def _format_instant(text: str) -> str:
     try:
         local = datetime(int(year), int(month or 1), int(day or 1), int(hour or 0), int(minute or 0), int(second or 0))  # noqa: DTZ001
         moment = local + offset if sign == "-" else local - offset
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return text
     return f"{moment.isoformat()}.{(decimals or '').rstrip('0'):0<3}-00:00"
 

@@ -16,7 +16,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from itertools import islice
-from typing import BinaryIO, TypeAlias
+from typing import BinaryIO
 
 from ..history import History, Value, render
 from .columns import FAIL, INFO, OTHER
@@ -64,7 +64,7 @@ LONGEST_LINE = 1 << 24
 BLOCK = 1 << 18
 NEMESIS, UNNAMED = b":nemesis", b"nil"
 
-Call: TypeAlias = tuple[bytes, bytes, bytes, bytes, bytes]
+type Call = tuple[bytes, bytes, bytes, bytes, bytes]
 """The groups of one `CALL` match."""
 
 

@@ -67,7 +67,7 @@ def read_json(
     try:
         decoded = msgspec.json.decode(line)
         whole = isinstance(decoded, dict) and not _find_wrapper_field(decoded)
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+    except msgspec.DecodeError, UnicodeDecodeError, RecursionError:
         whole = False
     if not whole:
         return read_records(Elements(line, file, path), first, path, gaps=gaps, ignored=ignored, halt=halt)
@@ -188,7 +188,7 @@ class Lines:
         try:
             plain = self._decode_lines(lines)
             times, indices = _numbers_or_none([one.time for one in plain]), _numbers_or_none([one.index for one in plain])
-        except (ValueError, RecursionError):  # includes msgspec's errors
+        except ValueError, RecursionError:  # includes msgspec's errors
             return NO_ROWS
         names = {process: str(process) for process in dict.fromkeys(one.process for one in plain)}
         kinds = bytearray(OTHER if one.process == NEMESIS else KINDS.get(one.type, OTHER) for one in plain)

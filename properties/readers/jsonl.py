@@ -115,7 +115,7 @@ def lacks_header(head: bytes) -> bool:
     """Return True if the first line is an event in this format instead of a header."""
     try:
         msgspec.json.decode(head.lstrip().split(b"\n", 1)[0], type=Event)
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+    except msgspec.DecodeError, UnicodeDecodeError, RecursionError:
         return False
     return True
 

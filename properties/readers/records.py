@@ -267,7 +267,7 @@ class Recording:
             if self._last_index is None:
                 self._first_index = indices[0]
             begin = indices[0] if self._last_index is None else self._last_index + 1
-            if self._gaps and indices[0] >= max(begin, 0) and all(map(lt, indices, islice(indices, 1, None))):
+            if self._gaps and indices[0] >= max(begin, 0) and all(map(lt, indices, islice(indices, 1, None), strict=False)):
                 return stop
             if begin == MISSING or indices != [*range(begin, begin + len(indices))]:
                 stop = start + next(place for place, index in enumerate(indices) if index == MISSING or index != begin + place)
@@ -361,7 +361,7 @@ class Recording:
             close_intervals(columns)
         now = 0
         times = columns.times
-        if times[:1] == array("q", [TIMELESS]) or any(map(gt, times, islice(times, 1, None))):
+        if times[:1] == array("q", [TIMELESS]) or any(map(gt, times, islice(times, 1, None), strict=False)):
             if max(times) > TIMELESS:
                 compare_with_order(columns, path)
             for place, time in enumerate(times):

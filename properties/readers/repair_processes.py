@@ -59,4 +59,4 @@ def _matches_completed_value(given: Value, value: Value) -> bool:
         return given.keys() == value.keys() and all(_matches_completed_value(item, value[key]) for key, item in given.items())
     if not isinstance(given, tuple) or not isinstance(value, tuple) or len(given) != len(value):
         return False
-    return all(map(_matches_completed_value, given, value))
+    return all(map(_matches_completed_value, given, value, strict=False))

@@ -105,6 +105,6 @@ def _parse_as_json(texts: Sequence[bytes]) -> Sequence[Value] | None:
         text = text.replace(b"[nil,", b"[null,").replace(b",nil]", b",null]").replace(b"[nil]", b"[null]")
     try:
         made = _DECODE(text)
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         return None
     return made if len(made) == len(texts) else None

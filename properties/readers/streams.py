@@ -19,13 +19,13 @@ import zlib
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import BinaryIO, TypeAlias, cast
+from typing import BinaryIO, cast
 
 from .errors import ReadError
 
 __all__ = ["Told", "ZstdReader", "buffer_ahead", "open_stream", "wrap_decompressed"]
 
-Told: TypeAlias = Callable[[int, int], None]
+type Told = Callable[[int, int], None]
 """A progress callback that receives the number of bytes read so far and the file's size."""
 
 BLOCK = 1 << 18

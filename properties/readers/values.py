@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-from typing import TypeVar
-
 from ..history import Value, render
 
 __all__ = ["KEYED", "argument_of", "has_partial_result", "merge_error", "read_whole_number", "result_of"]
 
-_Field = TypeVar("_Field")
 
 KEYED = frozenset({"get", "put", "append", "delete"})
 """The functions of a key-value store, which always have a key."""
@@ -17,7 +14,7 @@ MICRO = (("r",), ("w",), ("append",))
 """The prefixes of a transaction's micro-operations."""
 
 
-def read_whole_number(value: _Field) -> _Field | int:
+def read_whole_number[Field](value: Field) -> Field | int:
     """Return a float without a fraction as an integer, and any other value unchanged.  A data frame writes process 0 as 0.0."""
     return int(value) if isinstance(value, float) and value.is_integer() else value
 

@@ -48,7 +48,7 @@ class Fingerprints:
                 digest = _EMPTY.copy()
                 digest.update(marshal.dumps(state, 2))
                 return digest.digest()
-        except (TypeError, ValueError):
+        except TypeError, ValueError:
             pass
         if len(self._alive) > _MOST_REMEMBERED:
             self._recent.clear()

@@ -9,7 +9,7 @@ import dataclasses
 from collections.abc import Callable
 from enum import Enum
 from functools import lru_cache
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -37,13 +37,12 @@ SCALARS = frozenset({str, int, float, bool, bytes, type(None)})
 SUPPORTED = "numbers, strings, bytes, dates, UUIDs, enums, lists, tuples, sets, dicts, dataclasses, or attrs, msgspec or pydantic objects"
 """The list of types for error messages."""
 
-_Answer = TypeVar("_Answer")
 
 DEEPEST = 64
 """The limit on the nesting of a value in a file."""
 
 
-def _cache_by_class(function: Callable[[Any], _Answer]) -> Callable[[Any], _Answer]:
+def _cache_by_class[Answer](function: Callable[[Any], Answer]) -> Callable[[Any], Answer]:
     return lru_cache(maxsize=4096)(function)
 
 

@@ -343,7 +343,7 @@ def take_template(value: Any) -> Any:
     """Return a snapshot that shares the parts that are not values, such as `unique`.  Whoever uses the value later reports those."""
     try:
         return _take(value, keep)
-    except (CopyError, RecursionError):
+    except CopyError, RecursionError:
         return value
 
 
@@ -366,7 +366,7 @@ def _take_tuple(value: Any, fallback: Fallback) -> Any:
 
 
 def _is_unchanged(old: Iterable[object], new: Iterable[object]) -> bool:
-    return old is new or all(map(operator.is_, old, new))
+    return old is new or all(map(operator.is_, old, new, strict=False))
 
 
 def _take_dict(value: dict[Any, Any], fallback: Fallback) -> Any:

@@ -17,7 +17,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from graphlib import CycleError, TopologicalSorter
 from itertools import pairwise
-from typing import Any, ClassVar, TypeAlias
+from typing import Any, ClassVar
 
 from ..history import FAIL, OK, Operation, Value, render
 from ..models.revealing import READING_TRANSACTIONS, RevealingOperations
@@ -109,7 +109,7 @@ class LongFork(Workload):
                     if values.get(key) != value:
                         early.append((read, key, value))
                 bit <<= 1
-        except (TypeError, ValueError, IndexError):
+        except TypeError, ValueError, IndexError:
             raise self._kp_malformed_read_error(read) from None
         keys = tuple([part[1] for part in told])
         if keys != asked and set(keys) != set(asked):
@@ -164,10 +164,10 @@ class LongFork(Workload):
             )
 
 
-Keys: TypeAlias = tuple[Value, ...]
+type Keys = tuple[Value, ...]
 """The keys of a read, in the order in which it reads them."""
 
-States: TypeAlias = dict[int, Operation]
+type States = dict[int, Operation]
 """Maps a bit set of visible keys to the first read that saw exactly those keys."""
 
 

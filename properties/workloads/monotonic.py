@@ -232,9 +232,9 @@ def _row_value(value: Value) -> int | None:
 
 def _is_increasing(stamps: Sequence[int | Decimal], values: Sequence[int]) -> bool:
     """Return True if the values strictly increase in timestamp order."""
-    if not all(map(lt, stamps, islice(stamps, 1, None))):
+    if not all(map(lt, stamps, islice(stamps, 1, None), strict=False)):
         values = [value for _stamp, value in sorted(zip(stamps, values, strict=True))]
-    return all(map(lt, values, islice(values, 1, None)))
+    return all(map(lt, values, islice(values, 1, None), strict=False))
 
 
 def _parse_timestamp(value: Value) -> int | Decimal | None:

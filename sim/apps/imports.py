@@ -198,7 +198,7 @@ class HostModules:
 
     @part_of_importlib
     def _import(self, name: str, import_: Callable[..., Any], **options: bool) -> Any:
-        load = partial(_load, name, import_, **options)  # Python 3.15 has an option for lazy imports
+        load = partial(_load, name, import_, **options)  # such as the option for lazy imports
         if name in sys.modules or self._is_hidden:
             return load()
         parent = name.rpartition(".")[0]
@@ -222,7 +222,7 @@ class HostModules:
     def _get_ident(self) -> int:
         """Identify the caller to the import locks, so that a simulated thread waits for a module that another is still executing.
 
-        A thread keeps its identity while it imports outside the simulation.  Python 3.14 takes the lock of the parent package again there.
+        A thread keeps its identity while it imports outside the simulation.  Python takes the lock of the parent package again there.
         """
         if here.thread is not None:
             return here.thread.ident

@@ -109,7 +109,7 @@ def _list_imports(path: Path) -> tuple[str, ...]:
 def _parse_imports(source: bytes) -> Iterator[str]:
     try:
         tree = ast.parse(source)
-    except (SyntaxError, ValueError):  # the host reports it when it imports the file
+    except SyntaxError, ValueError:  # the host reports it when it imports the file
         return
     for node in _walk_statements(tree):
         if isinstance(node, ast.Import):

@@ -93,7 +93,7 @@ def _describe_platform(purpose: str) -> str:
     """Return the processor and the version of glibc."""
     try:
         glibc = os.confstr("CS_GNU_LIBC_VERSION")
-    except (ValueError, OSError):
+    except ValueError, OSError:
         glibc = None
     if sys.platform != "linux" or not glibc:
         raise BuildError(f"{purpose} needs Linux with glibc: run the tests in a Debian or Ubuntu container, such as Docker's python image")

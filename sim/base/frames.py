@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import takewhile
 from pathlib import Path
 from types import AsyncGeneratorType, CodeType, FrameType
-from typing import Any, TypeVar
+from typing import Any
 
 from .origins import Owner, cache_per_project, find_origin, is_in_site_packages
 
@@ -50,7 +50,6 @@ ADVICE = "_killpoint_advice"
 FOREIGN = "_killpoint_foreign"
 """The attribute that marks an exception of a real signal handler.  Such an exception is never the fault of a host."""
 
-_Function = TypeVar("_Function", bound=Callable[..., Any])
 
 _RUNNERS = ("killpoint.sim", "killpoint.real", "killpoint.explore.crashes.script", "killpoint.explore.marked")
 _SCHEDULER = ("trio", "outcome._impl", "outcome._util")
@@ -81,7 +80,7 @@ def is_module(filename: str, *names: str) -> bool:
     return origin.owner is not Owner.USER and origin.is_in(*names)
 
 
-def part_of_importlib(function: _Function) -> _Function:
+def part_of_importlib[Function: Callable[..., Any]](function: Function) -> Function:
     """Give an import hook the file name of importlib, whose frames Python leaves out of tracebacks and of a warning's `stacklevel`."""
     function.__code__ = function.__code__.replace(co_filename="<frozen importlib._bootstrap>")
     return function

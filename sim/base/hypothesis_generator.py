@@ -1,7 +1,7 @@
 """Let Hypothesis register its own random generator although objects are frozen.
 
 Hypothesis does that in each thread's first test, and warns if the garbage collector sees no owner of the generator.  A search freezes the
-existing objects, and since Python 3.14 the owner is among them.  Under `-W error` the false warning would fail the test.
+existing objects, and the owner is among them.  Under `-W error` the false warning would fail the test.
 """
 
 from __future__ import annotations

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import TypeAlias
 
 import msgspec
 
 __all__ = ["Hosts", "Limits", "parse_hosts"]
 
-Hosts: TypeAlias = str | Iterable[str] | None
+type Hosts = str | Iterable[str] | None
 """The name of a host or a role, or several of them."""
 
 

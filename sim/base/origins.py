@@ -14,13 +14,12 @@ from enum import Enum, auto
 from functools import cache
 from importlib.util import find_spec
 from pathlib import Path
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from .projects import LIBRARY_FOLDERS, Project, describe_project
 
 __all__ = ["Origin", "Owner", "cache_per_project", "enter_project", "find_origin", "is_in_site_packages", "on_new_project"]
 
-_Result = TypeVar("_Result")
 
 _BUNDLED = "killpoint.model"
 _SCHEDULER = ("trio", "outcome")
@@ -107,7 +106,7 @@ def on_new_project(listener: Callable[[], object]) -> None:
     _listeners.append(listener)
 
 
-def cache_per_project(function: Callable[[str], _Result]) -> Callable[[str], _Result]:
+def cache_per_project[Result](function: Callable[[str], Result]) -> Callable[[str], Result]:
     """Cache a function whose result depends on the origin of a file."""
     cached = cache(function)
     on_new_project(cached.cache_clear)

@@ -10,10 +10,9 @@ import select
 import sys
 import sysconfig
 
-__all__ = ["NEWEST_PYTHON", "OLDEST_PYTHON", "UnsupportedPlatformError", "require_platform"]
+__all__ = ["PYTHON", "UnsupportedPlatformError", "require_platform"]
 
-OLDEST_PYTHON = (3, 11)
-NEWEST_PYTHON = (3, 15)
+PYTHON = (3, 15)
 
 
 class UnsupportedPlatformError(ImportError):
@@ -30,15 +29,15 @@ def require_platform(what: str = "the simulator") -> None:
         raise UnsupportedPlatformError(f"{what} needs Linux or macOS; on Windows, run it under WSL")
     unknown = _describe_unknown_python()
     if unknown is not None:
-        known = "CPython {}.{} to {}.{} (64-bit, with the GIL)".format(*OLDEST_PYTHON, *NEWEST_PYTHON)
-        raise UnsupportedPlatformError(f"{what} needs {known}, and this is {unknown}: use one of those, or look for a newer Killpoint")
+        known = "CPython {}.{} (64-bit, with the GIL)".format(*PYTHON)
+        raise UnsupportedPlatformError(f"{what} needs {known}, and this is {unknown}: use that build, or look for a newer Killpoint")
 
 
 def _describe_unknown_python() -> str | None:
     """Return the name of this interpreter if it is not supported."""
     if sys.implementation.name != "cpython":
         return sys.implementation.name
-    if not OLDEST_PYTHON <= sys.version_info[:2] <= NEWEST_PYTHON:
+    if sys.version_info[:2] != PYTHON:
         return "Python {}.{}".format(*sys.version_info[:2])
     if sys.maxsize < 2**32:
         return "a 32-bit build"

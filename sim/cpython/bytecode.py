@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import dis
-import inspect
-import sys
 from functools import lru_cache
 from types import CodeType
 from typing import NamedTuple
@@ -26,7 +24,7 @@ __all__ = [
 
 _SILENT = frozenset(
     {"RESUME", "SEND", "END_SEND", "YIELD_VALUE", "JUMP_BACKWARD_NO_INTERRUPT", "CLEANUP_THROW", "RETURN_GENERATOR", "POP_TOP", "NOP"}
-    | {"MAKE_CELL", "COPY_FREE_VARS", "RETURN_VALUE", "RETURN_CONST", "LOAD_CONST", "RERAISE", "POP_EXCEPT", "COPY", "SWAP", "NOT_TAKEN"}
+    | {"MAKE_CELL", "COPY_FREE_VARS", "RETURN_VALUE", "LOAD_CONST", "RERAISE", "POP_EXCEPT", "COPY", "SWAP", "NOT_TAKEN"}
     | {"STORE_FAST", "JUMP_FORWARD", "END_FOR", "POP_ITER", "PUSH_EXC_INFO", "CALL_INTRINSIC_1", "PUSH_NULL"}
 )
 """The instructions that do not show that a line runs.  Many of them only pass control through a frame, as each `await` of a chain does."""
@@ -65,20 +63,15 @@ def describe_code(code: CodeType) -> dict[int, Instruction]:
     variables = len({*code.co_varnames, *code.co_cellvars}) + len(code.co_freevars)
     exits = _find_exit_calls(listed)
     described: dict[int, Instruction] = {}
-    prefix = None
     for each in listed:
         if each.opname == "EXTENDED_ARG":
-            prefix = each.offset if prefix is None else prefix
             continue
         name, line = name_of(each), line_of(each) or 0
         top = variables + depths[each.offset] if each.offset in depths else 0
         symbol = each.argval if isinstance(each.argval, str) else ""
         visible = bool(line) and name not in _SILENT and each.offset not in exits
         switches = name != "RESUME" and can_switch_after(each)
-        # Python 3.11 reports an instruction with a long argument at its prefix.
-        offset = prefix if prefix is not None and sys.version_info < (3, 12) else each.offset
-        described[offset] = Instruction(name, each.arg or 0, symbol, line, top, visible, switches, each.positions)
-        prefix = None
+        described[each.offset] = Instruction(name, each.arg or 0, symbol, line, top, visible, switches, each.positions)
     return described
 
 
@@ -94,7 +87,7 @@ def can_return(code: CodeType) -> bool:
 
 def is_return(code: CodeType, offset: int) -> bool:
     """Return True if a frame that is left at this offset returns a value."""
-    return dis.opname[code.co_code[offset]] in ("RETURN_VALUE", "RETURN_CONST")
+    return dis.opname[code.co_code[offset]] == "RETURN_VALUE"
 
 
 def is_unwinding(code: CodeType, offset: int) -> bool:
@@ -103,12 +96,12 @@ def is_unwinding(code: CodeType, offset: int) -> bool:
 
 
 def is_leaving_handler(code: CodeType, offset: int) -> bool:
-    """Return True where an exception leaves a handler or a `finally`.  Python 3.11 reports the block's last line, which has not run."""
+    """Return True where an exception leaves a handler or a `finally`.  A line event there does not mean that its line runs."""
     return code.co_code[offset : offset + 4 : 2] == bytes([dis.opmap["COPY"], dis.opmap["POP_EXCEPT"]])
 
 
 def is_yield(code: CodeType, offset: int) -> bool:
-    """Return True if a frame that is left at this offset is only suspended.  Some versions report the instruction after the yield."""
+    """Return True if a frame that is left at this offset is only suspended.  A frame may report the instruction after the yield."""
     return code.co_code[offset] in _YIELDS
 
 
@@ -117,10 +110,10 @@ def _find_exit_calls(listed: list[dis.Instruction]) -> set[int]:
     offsets: set[int] = set()
     for place in range(3, len(listed)):
         arguments, call = listed[place - 3 : place], listed[place]
-        if call.opname not in ("PRECALL", "CALL") or any(name_of(each) != "LOAD_CONST" or each.argval is not None for each in arguments):
+        if call.opname != "CALL" or any(name_of(each) != "LOAD_CONST" or each.argval is not None for each in arguments):
             continue
         if all(each.positions == call.positions for each in arguments):  # written arguments have their own columns
-            offsets.update(each.offset for each in listed[place : place + 2] if each.opname in ("PRECALL", "CALL"))
+            offsets.add(call.offset)
     return offsets | {each.offset for each in listed if each.opname == "GET_AWAITABLE" and each.arg == _AWAITS_EXIT}
 
 
@@ -130,9 +123,7 @@ def _compute_depths(code: CodeType, listed: list[dis.Instruction]) -> dict[int, 
     Return nothing if the depths are inconsistent, because reading a wrong slot of a frame could crash the interpreter.
     """
     places = {each.offset: place for place, each in enumerate(listed)}
-    is_generator = code.co_flags & (inspect.CO_GENERATOR | inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR)
-    # Before 3.13, `stack_effect` leaves out the value that the first `send` pushes.
-    pending = [(0, 1 if is_generator and sys.version_info < (3, 13) else 0)]
+    pending = [(0, 0)]
     pending += [(entry.target, entry.depth + 1 + entry.lasti) for entry in vars(dis.Bytecode(code))["exception_entries"]]
     depths: dict[int, int] = {}
     while pending:

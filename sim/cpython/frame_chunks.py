@@ -7,17 +7,15 @@ chunk, each call maps and unmaps it, and the whole run takes up to three times a
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TypeVar
 
 __all__ = ["reserve_stack"]
 
-F = TypeVar("F", bound=Callable[..., object])
 
 _SLOTS = 33_000
 """Just over 256 KiB.  Chunks double in size, so a frame with this many slots gets one that is half free."""
 
 
-def reserve_stack(function: F) -> F:
+def reserve_stack[F: Callable[..., object]](function: F) -> F:
     """Let a function and its callees share one large chunk.  Cost: mapping it once for each call."""
     function.__code__ = function.__code__.replace(co_stacksize=_SLOTS)
     return function

@@ -1,4 +1,4 @@
-"""Inspect and preserve the lazy imports of Python 3.15 without triggering them.  Earlier versions have none."""
+"""Inspect and preserve lazy imports without triggering them."""
 
 from __future__ import annotations
 
@@ -12,7 +12,6 @@ from typing import Any
 
 __all__ = ["PendingSubmodules", "find_lazy_target", "list_lazy_imports"]
 
-_PLACEHOLDER = getattr(types, "LazyImportType", None)
 _LAZY = 1
 """The bit of `IMPORT_NAME`'s argument that stands for the keyword `lazy`."""
 
@@ -29,12 +28,11 @@ class PendingSubmodules:
 
     def switch(self) -> None:
         """Remember the imports of the side that stops, and renew the imports of the side whose modules have just been installed."""
-        if sys.version_info >= (3, 15):
-            earlier, self._names = self._names, set(sys.lazy_modules)
-            for name in sorted(earlier):
-                parent, _, child = name.rpartition(".")
-                if parent and name not in sys.modules and parent.partition(".")[0] not in sys.stdlib_module_names:
-                    exec(_compile_declaration(parent, child), {"__name__": __name__})  # noqa: S102
+        earlier, self._names = self._names, set(sys.lazy_modules)
+        for name in sorted(earlier):
+            parent, _, child = name.rpartition(".")
+            if parent and name not in sys.modules and parent.partition(".")[0] not in sys.stdlib_module_names:
+                exec(_compile_declaration(parent, child), {"__name__": __name__})  # noqa: S102
 
 
 @cache
@@ -49,7 +47,7 @@ def _compile_declaration(parent: str, child: str) -> types.CodeType:
 
 def find_lazy_target(value: object) -> str | None:
     """Return the dotted name that the placeholder of an unused lazy import stands for.  Return None for any other value."""
-    if type(value) is not _PLACEHOLDER:
+    if type(value) is not types.LazyImportType:
         return None
     return repr(value).split("'")[1]  # it has no attribute with the name
 
@@ -59,12 +57,12 @@ def list_lazy_imports(spec: Any, namespace: dict[str, Any]) -> list[str]:
 
     This reads its code, because `lazy from` neither leaves a placeholder nor calls `__import__` if the other module is already loaded.
     """
-    if _PLACEHOLDER is None or not isinstance(spec.loader, SourceFileLoader):
+    if not isinstance(spec.loader, SourceFileLoader):
         return []
     code = spec.loader.get_code(spec.name)
     if code is None:
         return []
-    is_all_lazy = vars(sys)["get_lazy_imports"]() == "all"
+    is_all_lazy = sys.get_lazy_imports() == "all"
     declared = namespace.get("__lazy_modules__", ())
     instructions = [each for each in dis.get_instructions(code) if each.opname != "EXTENDED_ARG"]
     names = []

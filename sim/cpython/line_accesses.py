@@ -20,8 +20,7 @@ from .switch_points import InnerPoint, find_switch_points
 
 __all__ = ["LinePart", "split_line"]
 
-_SHARED_LOADS = frozenset(("LOAD_ATTR", "LOAD_METHOD", "LOAD_GLOBAL", "LOAD_DEREF"))
-_ENTERS = frozenset(("BEFORE_WITH", "LOAD_SPECIAL"))
+_SHARED_LOADS = frozenset(("LOAD_ATTR", "LOAD_GLOBAL", "LOAD_DEREF"))
 _ENDS = ENDS - {"JUMP_BACKWARD_NO_INTERRUPT"}  # the line continues after the loop of an `await`
 
 _QUERIES = frozenset(("get", "keys", "values", "items", "copy", "index", "count", "is_set", "empty", "full", "qsize", "done", "locked"))
@@ -130,7 +129,7 @@ def _list_effects(code: CodeType) -> _Listing:
             effect = _Effect(read=latest)
         elif opname in ("CONTAINS_OP", "FOR_ITER"):
             effect = _Effect(read=latest)
-        elif opname in _ENTERS:
+        elif opname == "LOAD_SPECIAL":
             effect = _Effect(lock=latest)
             chain.clear()  # or the call of `__exit__` would count as a method call
         elif opname in CALLS:

@@ -3,30 +3,24 @@
 from __future__ import annotations
 
 import dis
-import sys
 from collections.abc import Container
 from types import CodeType, FrameType
 
-__all__ = ["CALLS", "ENDS", "FIRST_OF_CALL", "ITEM_STORES", "ITERATOR_SLOTS", "JUMPS", "NAMED_STORES", "RETURNS", "TRUTH_TESTS"]
+__all__ = ["CALLS", "ENDS", "ITEM_STORES", "JUMPS", "NAMED_STORES", "TRUTH_TESTS"]
 __all__ += ["calls_method", "can_switch_after", "find_attribute_lines", "is_discarding", "is_raising", "is_suspending"]
 __all__ += ["line_of", "name_of"]
 
 CALLS = frozenset(("CALL", "CALL_KW", "CALL_FUNCTION_EX"))
-FIRST_OF_CALL = "PRECALL" if sys.version_info < (3, 12) else "CALL"
-"""The instruction that finds the function and the arguments of a plain call on the stack."""
 NAMED_STORES = frozenset(f"{verb}_{what}" for verb in ("STORE", "DELETE") for what in ("ATTR", "GLOBAL", "DEREF"))
 ITEM_STORES = frozenset(("STORE_SUBSCR", "DELETE_SUBSCR", "STORE_SLICE"))
 TRUTH_TESTS = frozenset(name for name in dis.opmap if "_IF_TRUE" in name or "_IF_FALSE" in name) | {"TO_BOOL", "UNARY_NOT"}
-RETURNS = frozenset(("RETURN_VALUE", "RETURN_CONST"))
 _RAISES = frozenset(("RAISE_VARARGS", "RERAISE"))
-ENDS = RETURNS | _RAISES | {"JUMP_FORWARD", "JUMP_BACKWARD", "JUMP_BACKWARD_NO_INTERRUPT"}
+ENDS = _RAISES | {"RETURN_VALUE", "JUMP_FORWARD", "JUMP_BACKWARD", "JUMP_BACKWARD_NO_INTERRUPT"}
 """The instructions after which the next one is not executed."""
-JUMPS = frozenset(dis.opname[number] for number in (*dis.hasjrel, *dis.hasjabs)) - {"END_ASYNC_FOR"}
-"""The instructions that can jump.  Python 3.14 lists `END_ASYNC_FOR` too, whose argument only locates its loop."""
-ITERATOR_SLOTS = 1 if sys.version_info < (3, 15) else 2
-"""The stack slots of a `for` loop.  Python 3.15 keeps either an iterator and nothing, or a sequence and an index."""
+JUMPS = frozenset(dis.opname[number] for number in dis.hasjump) - {"END_ASYNC_FOR"}
+"""The instructions that can jump.  `dis` lists `END_ASYNC_FOR` too, whose argument only locates its loop."""
 _COMMON_LITERALS = frozenset(map(repr, (None, "", True, False, -1)))
-"""The literals that Python 3.15 loads with the instruction for built-in names such as `AssertionError`."""
+"""The literals that Python loads with the instruction for built-in names such as `AssertionError`."""
 _AWAIT_RESUME = 2
 """From this value on, the low bits of `RESUME`'s argument mean an `await` or `yield from`."""
 
@@ -40,11 +34,11 @@ def can_switch_after(instruction: dis.Instruction) -> bool:
     name = instruction.opname
     if name == "RESUME":
         return (instruction.arg or 0) & 3 < _AWAIT_RESUME
-    return name in CALLS or ("JUMP_BACKWARD" in name and name != "JUMP_BACKWARD_NO_INTERRUPT")
+    return name in CALLS or name == "JUMP_BACKWARD"
 
 
 def name_of(instruction: dis.Instruction) -> str:
-    """Return the name of an instruction.  In every version, a subscript is `BINARY_SUBSCR` and a literal such as None is `LOAD_CONST`."""
+    """Return the name of an instruction.  A subscript is `BINARY_SUBSCR` and a literal such as None is `LOAD_CONST`."""
     name = instruction.opname
     if name == "BINARY_OP" and instruction.argrepr == "[]":
         return "BINARY_SUBSCR"
@@ -75,10 +69,10 @@ def is_suspending(frame: FrameType) -> bool:
 
 def calls_method(code: CodeType, name: str) -> bool:
     """Return True if the code calls a method of this name.  Passing the bound method on does not count."""
-    return any(each.argval == name and (each.opname == "LOAD_METHOD" or "self" in each.argrepr) for each in dis.get_instructions(code))
+    return any(each.argval == name and "self" in each.argrepr for each in dis.get_instructions(code))
 
 
 def find_attribute_lines(code: CodeType, names: Container[str]) -> frozenset[int | None]:
     """Return the lines that load an attribute or method with one of these names."""
-    loads = (each for each in dis.get_instructions(code) if each.opname in ("LOAD_ATTR", "LOAD_METHOD"))
+    loads = (each for each in dis.get_instructions(code) if each.opname == "LOAD_ATTR")
     return frozenset(line_of(each) for each in loads if each.argval in names)

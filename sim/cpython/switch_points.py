@@ -12,14 +12,13 @@ Cost: about a millisecond per function, once per process.
 from __future__ import annotations
 
 import dis
-import sys
 from collections.abc import Iterable, Iterator
 from enum import Enum, auto
 from functools import lru_cache, reduce
 from types import CodeType
 from typing import NamedTuple
 
-from .opcodes import CALLS, ENDS, ITEM_STORES, JUMPS, NAMED_STORES, RETURNS, can_switch_after, line_of, name_of
+from .opcodes import CALLS, ENDS, ITEM_STORES, JUMPS, NAMED_STORES, can_switch_after, line_of, name_of
 
 __all__ = ["InnerPoint", "Switch", "SwitchPoints", "SwitchState", "find_point_after", "find_switch_points", "list_switching_calls"]
 
@@ -27,14 +26,11 @@ _STORES = NAMED_STORES | ITEM_STORES
 _READS = frozenset(("LOAD_ATTR", "LOAD_GLOBAL", "LOAD_DEREF", "BINARY_SUBSCR", "BINARY_SLICE", "BINARY_OP", "CONTAINS_OP", *CALLS))
 _LOCAL = (
     *("LOAD_FAST", "STORE_FAST", "LOAD_CONST", "LOAD_SMALL_INT", "POP_TOP", "NOP", "NOT_TAKEN", "COPY", "SWAP", "PUSH_NULL", "IS_OP"),
-    *("EXTENDED_ARG", "KW_NAMES", "PRECALL", "BUILD_LIST", "BUILD_TUPLE", "JUMP_FORWARD", "JUMP_BACKWARD", "POP_EXCEPT"),
+    *("EXTENDED_ARG", "BUILD_LIST", "BUILD_TUPLE", "JUMP_FORWARD", "JUMP_BACKWARD", "POP_EXCEPT"),
 )
 """The prefixes of the instructions that no other thread can affect or notice."""
-_TRUTH_TESTS = ("POP_JUMP", "JUMP_IF", "TO_BOOL", "UNARY_NOT")
+_TRUTH_TESTS = ("POP_JUMP", "TO_BOOL", "UNARY_NOT")
 _CONDITIONS = frozenset(("IS_OP", "CONTAINS_OP", "COMPARE_OP", "TO_BOOL", "UNARY_NOT", "WITH_EXCEPT_START", *CALLS))
-_COLLECTS_AT_ALLOCATIONS = sys.version_info < (3, 12)
-"""Later versions start a garbage collection only where they can switch threads."""
-_ALLOCATIONS = frozenset(("BUILD_LIST", "BUILD_TUPLE", "BUILD_SET", "BUILD_MAP", "BUILD_CONST_KEY_MAP", "MAKE_FUNCTION", "GET_ITER"))
 
 
 class Switch(Enum):
@@ -62,7 +58,6 @@ class InnerPoint(NamedTuple):
     """A point inside a line: after its call number `call`, or before its store number `store`.
 
     Attributes:
-        event_line: The line of the instruction that follows the point.  It differs from `line` in some statements of several lines.
         is_distinct: False if a preemption here has the same effect as one at a neighbouring point.
         is_entry: Whether the call enters the item of a `with` statement.
     """
@@ -70,7 +65,6 @@ class InnerPoint(NamedTuple):
     line: int
     call: int
     store: int
-    event_line: int
     state: SwitchState
     is_distinct: bool
     is_entry: bool = False
@@ -87,13 +81,11 @@ class SwitchPoints(NamedTuple):
     Attributes:
         entries: The state at a line's start, for each line that can precede it.
         calls: The offsets of each call, and the point after it.
-        allocating: The lines that can start a garbage collection, by creating a container before they store or call anything.
     """
 
     entries: dict[int, dict[int, SwitchState]]
     inner: dict[int, list[InnerPoint]]
     calls: list[tuple[range, InnerPoint]]
-    allocating: frozenset[int]
 
     def state_at_line(self, offset: int, previous_line: int) -> SwitchState:
         """Return the state at the start of a line.  If `previous_line` is unknown, return the state that holds on every path."""
@@ -124,15 +116,14 @@ def find_switch_points(code: CodeType) -> SwitchPoints:
     for index, number in _number_in_lines(ops, written + entering):
         after, is_entry = ops[index + 1], index in entering
         state = _YES if is_entry else states[index + 1]  # a thread that has to wait for a lock releases the GIL
-        point = InnerPoint(ops[index].line, number, 0, after.line, state, _is_distinct_call(ops, index), is_entry)
+        point = InnerPoint(ops[index].line, number, 0, state, _is_distinct_call(ops, index), is_entry)
         inner.setdefault(after.offsets.start, []).append(point)
-        first = ops[index - 1] if ops[index - 1].name == "PRECALL" else ops[index]  # Python 3.11 may call in either one
-        calls.append((range(first.offsets.start, after.offsets.start), point))
+        calls.append((ops[index].offsets, point))
     for index, number in _number_in_lines(ops, (index for index, op in enumerate(ops) if op.name in _STORES)):
         op, state = ops[index], states[index]
         is_distinct = state.switch is not Switch.YES and _follows_read(ops, index)
-        inner.setdefault(op.offsets.start, []).append(InnerPoint(op.line, 0, number, op.line, state, is_distinct))
-    return SwitchPoints(entries, inner, calls, _find_allocating_lines(ops) if _COLLECTS_AT_ALLOCATIONS else frozenset())
+        inner.setdefault(op.offsets.start, []).append(InnerPoint(op.line, 0, number, state, is_distinct))
+    return SwitchPoints(entries, inner, calls)
 
 
 def find_point_after(code: CodeType, offset: int) -> InnerPoint | None:
@@ -190,7 +181,7 @@ def _list_edges(op: _Op, after: SwitchState) -> Iterator[tuple[int, SwitchState]
         yield op.offsets.stop, after
     if op.name in JUMPS:
         yield op.instruction.argval, _YES if can_switch_after(op.instruction) else after
-    elif op.name == "END_ASYNC_FOR" and op.instruction.arg:  # not a jump, but the noise of saved schedules counts it on Python 3.14
+    elif op.name == "END_ASYNC_FOR" and op.instruction.arg:  # not a jump, but the noise of saved schedules counts it
         yield op.instruction.argval, _YES
 
 
@@ -212,28 +203,26 @@ def _is_local(ops: list[_Op], index: int) -> bool:
 
 
 def _list_written_calls(ops: list[_Op]) -> list[int]:
-    """Return the indices of the calls in the source.  On Python 3.15, only its position marks the call of a generator expression."""
+    """Return the indices of the calls in the source.  Only its position marks the call of a generator expression."""
     functions = [op.instruction for op in ops if isinstance(op.instruction.argval, CodeType)]
     generators = {each.positions for each in functions if each.argval.co_name == "<genexpr>"}
     return [index for index, op in enumerate(ops) if _is_written_call(ops, index) and op.instruction.positions not in generators]
 
 
 def _is_written_call(ops: list[_Op], index: int) -> bool:
-    """Return True for a call in the source, and False for those that versions of Python add for `with` and for comprehensions."""
+    """Return True for a call in the source, and False for those that the compiler adds for `with` and for comprehensions."""
     if ops[index].name not in CALLS:
         return False
-    earlier = [op for op in ops[max(index - 4, 0) : index] if op.name != "PRECALL"]
-    if earlier[-1].name in ("GET_ITER", "GET_AITER", "LOAD_SPECIAL"):
+    earlier = ops[index - 1]
+    if earlier.name in ("GET_ITER", "GET_AITER", "LOAD_SPECIAL"):
         return False
     # The three arguments of `__exit__` have the position of the call itself.
-    return earlier[-1].instruction.positions != ops[index].instruction.positions or earlier[-1].name != "LOAD_CONST"
+    return earlier.instruction.positions != ops[index].instruction.positions or earlier.name != "LOAD_CONST"
 
 
 def _is_entry(ops: list[_Op], index: int) -> bool:
     """Return True for the call of `__enter__` in a `with` statement."""
-    if ops[index].name in CALLS:
-        return ops[index - 1].name == "LOAD_SPECIAL" and ops[index - 1].instruction.argrepr == "__enter__"
-    return ops[index].name == "BEFORE_WITH"
+    return ops[index].name in CALLS and ops[index - 1].name == "LOAD_SPECIAL" and ops[index - 1].instruction.argrepr == "__enter__"
 
 
 def _number_in_lines(ops: list[_Op], indices: Iterable[int]) -> Iterator[tuple[int, int]]:
@@ -242,23 +231,15 @@ def _number_in_lines(ops: list[_Op], indices: Iterable[int]) -> Iterator[tuple[i
     for index in indices:
         known = numbers.setdefault(ops[index].line, {})
         key: object = ops[index].instruction.positions
-        if _is_entry(ops, index):  # older versions give all items the position of the whole statement
+        if _is_entry(ops, index):  # it has the position of its item, which may be a call too
             key = key, ops[index - 1].instruction.positions
         yield index, known.setdefault(key, len(known) + 1)
-
-
-def _find_allocating_lines(ops: list[_Op]) -> frozenset[int]:
-    first: dict[int, str] = {}
-    for op in ops:
-        if op.name in _ALLOCATIONS or op.name in _STORES or op.name in CALLS or op.name == "BEFORE_WITH":
-            first.setdefault(op.line, op.name)
-    return frozenset(line for line, name in first.items() if name in _ALLOCATIONS)
 
 
 def _is_distinct_call(ops: list[_Op], index: int) -> bool:
     """Return True if the line touches shared state again after this call."""
     for later in range(index + 1, len(ops)):
-        if ops[later].line != ops[index].line or ops[later].name in RETURNS:
+        if ops[later].line != ops[index].line or ops[later].name == "RETURN_VALUE":
             return False
         if not _is_local(ops, later):
             return True

@@ -1,8 +1,8 @@
 """Change the pending exception of a thread, and locate the per-thread data that greenlets share.
 
 greenlet switches stacks, exceptions and context variables.  It does not switch the data of `threading.local` or the async generator hooks,
-which are pointers in `PyThreadState`.  Their offsets are private, so they are found by setting them in a fresh thread.  Nothing is read on
-an unknown version of Python, and only words that were seen to hold these objects are ever written.
+which are pointers in `PyThreadState`.  Their offsets are private, so they are found by setting them in a fresh thread.  Only
+words that were seen to hold these objects are ever written.
 """
 
 from __future__ import annotations
@@ -26,13 +26,7 @@ raise_pending = ctypes.PYFUNCTYPE(ctypes.c_void_p)(("PyErr_Occurred", ctypes.pyt
 clear_error = ctypes.PYFUNCTYPE(None)(("PyErr_Clear", ctypes.pythonapi))
 """Discard such an exception."""
 
-_WORDS = {
-    (3, 11): 33,
-    (3, 12): 38 if sys.version_info >= (3, 12, 5) else 33,
-    (3, 13): 38,
-    (3, 14): 48,
-    (3, 15): 48,
-}.get(sys.version_info[:2], 0)
+_WORDS = 48
 """The number of 64-bit words at the start of a thread state that are searched."""
 
 
@@ -44,10 +38,8 @@ def state_words() -> Any:
 def find_slots() -> tuple[int, ...]:
     """Return the indices of the words to switch, or an empty tuple if the layout is not as expected.
 
-    There are three: the thread's dictionary and the two hooks.  Newer versions keep `threading.local` in two more.
+    There are five: the thread's dictionary, the two hooks, and two for `threading.local`.
     """
-    if not _WORDS:
-        return ()
     found: list[int] = []
 
     def probe() -> None:
@@ -61,7 +53,7 @@ def find_slots() -> tuple[int, ...]:
             local = threading.local()
             local.value = None
             added = [index for index, word in enumerate(words.tolist()) if word and not before[index]]
-            found.extend([*map(before.index, known), *added] if len(added) in (0, 2) else ())
+            found.extend([*map(before.index, known), *added] if len(added) == 2 else ())
         done.release()
 
     # `threading.Thread` would use `threading.local` before the probe does.

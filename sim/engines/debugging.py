@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import cache
 from types import FrameType, ModuleType
-from typing import Any, TypeVar
+from typing import Any
 
 from ..base.frames import walk_frames
 from . import driving as running
@@ -24,7 +24,6 @@ from . import driving as running
 __all__ = ["EVENTS", "DebuggerQuit", "audit", "call_as_debugger", "guard_streams", "ignoring_breakpoints", "is_traced", "release_streams"]
 __all__ += ["instrument"]
 
-_Result = TypeVar("_Result")
 
 EVENTS = frozenset({"builtins.breakpoint", "builtins.input", "import", "pdb.Pdb", "sys._getframe", "sys.settrace"})
 """The audit events that can announce a debugger.  Every `set_trace` function starts by asking `sys._getframe` for its caller."""
@@ -49,10 +48,10 @@ def audit(event: str, arguments: tuple[Any, ...]) -> None:
     if found is None or caller is None:
         return
     world, probe = found
-    if sys.version_info >= (3, 14) and _is_debugger_frame(caller) and caller.f_code.co_name in ("__init__", "set_trace"):
+    if _is_debugger_frame(caller) and caller.f_code.co_name in ("__init__", "set_trace"):
         _announce_quit(caller.f_locals.get("self"))
     if event == "builtins.input":
-        # From Python 3.14 on, pdb's `quit` asks whether to end the process, and then raises SystemExit in the host.
+        # pdb's `quit` asks whether to end the process, and then raises SystemExit in the host.
         if caller.f_code.co_name == "do_quit" and _is_debugger_frame(caller):
             world.drive.abort(DebuggerQuit("the debugger was quit inside a run"))
     elif event == "sys.settrace":
@@ -68,7 +67,7 @@ def audit(event: str, arguments: tuple[Any, ...]) -> None:
     guard_streams()
 
 
-def call_as_debugger(function: Callable[..., _Result], *arguments: object) -> _Result:
+def call_as_debugger[Result](function: Callable[..., Result], *arguments: object) -> Result:
     """Call `function` in the middle of a run as if it were a debugger: outside every host, and with the watchdog waiting."""
     found = running.current()
     if found is not None:
@@ -91,20 +90,19 @@ def ignoring_breakpoints() -> Iterator[None]:
 
 
 def instrument(frame: FrameType) -> None:
-    """Make a suspended frame honour `sys.settrace`.  From Python 3.12 on, that call misses the frames of suspended greenlets."""
-    if sys.version_info >= (3, 12):
-        monitoring = sys.monitoring
-        tool = next((tool for tool in range(6) if monitoring.get_tool(tool) is None), None)
-        if tool is not None:
-            monitoring.use_tool_id(tool, "killpoint debugger")
-            monitoring.set_local_events(tool, frame.f_code, monitoring.events.LINE)  # any change updates the code's instrumentation
-            monitoring.set_local_events(tool, frame.f_code, 0)
-            monitoring.free_tool_id(tool)
+    """Make a suspended frame honour `sys.settrace`.  That call misses the frames of suspended greenlets."""
+    monitoring = sys.monitoring
+    tool = next((tool for tool in range(6) if monitoring.get_tool(tool) is None), None)
+    if tool is not None:
+        monitoring.use_tool_id(tool, "killpoint debugger")
+        monitoring.set_local_events(tool, frame.f_code, monitoring.events.LINE)  # any change updates the code's instrumentation
+        monitoring.set_local_events(tool, frame.f_code, 0)
+        monitoring.free_tool_id(tool)
 
 
 def is_traced() -> bool:
     """Return True if a debugger could stop this thread at any line."""
-    if sys.version_info >= (3, 12) and sys.monitoring.get_tool(sys.monitoring.DEBUGGER_ID) is not None:
+    if sys.monitoring.get_tool(sys.monitoring.DEBUGGER_ID) is not None:
         return True
     return sys.gettrace() is not None
 
@@ -120,7 +118,7 @@ def _is_debugger_frame(frame: FrameType | None) -> bool:
 
 
 def _announce_quit(debugger: Any) -> None:
-    """Make a pdb instance abort the run when it quits.  On Python 3.14 it uses `sys.monitoring`, so no audit event shows that."""
+    """Make a pdb instance abort the run when it quits.  It uses `sys.monitoring`, so no audit event shows that."""
     if not hasattr(debugger, "set_quit") or "set_quit" in vars(debugger):
         return
 

@@ -23,7 +23,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
-from typing import TYPE_CHECKING, Any, Protocol, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol
 
 if TYPE_CHECKING:
     from types import TracebackType
@@ -56,12 +56,11 @@ __all__ = [
     "Watched",
 ]
 
-_T = TypeVar("_T")
 
 TIMED_OUT = object()
 """The result of a wait whose time has passed."""
 
-TimeLimiter: TypeAlias = Callable[[float], AbstractAsyncContextManager[object]]
+type TimeLimiter = Callable[[float], AbstractAsyncContextManager[object]]
 """Takes seconds, and returns a block that raises a timeout error after that time."""
 
 
@@ -161,7 +160,7 @@ class InProcessEngine(Engine, Protocol):
     def interrupt_main(self, handler: Callable[[], None]) -> None:
         """Call a signal handler in the main thread, in the next slice."""
 
-    def call(self, coroutine: Coroutine[Any, Any, _T]) -> Coroutine[Any, Any, _T]:
+    def call[T](self, coroutine: Coroutine[Any, Any, T]) -> Coroutine[Any, Any, T]:
         """Return the coroutine to a task, which awaits it.  In a plain thread, run it and return its result."""
 
     def call_at_once(self, coroutine: Coroutine[Any, Any, None]) -> Coroutine[Any, Any, None]:

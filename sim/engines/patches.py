@@ -19,17 +19,17 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from functools import cached_property, wraps
 from types import BuiltinFunctionType, FunctionType, ModuleType
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from ..cpython.objects import TypeMethods, is_immutable
 from . import driving
 
 __all__ = ["Installer", "Patch", "Real", "Toggle", "for_everyone", "for_hosts", "for_hosts_class", "for_hosts_with_real", "patch_each"]
 
-Real: TypeAlias = Callable[..., Any]
+type Real = Callable[..., Any]
 """The function that a patch replaces."""
 
-Kind: TypeAlias = Callable[[Any, Any], Any]
+type Kind = Callable[[Any, Any], Any]
 """Takes the real attribute and a patch's function, and returns the replacement."""
 
 _ABSENT = object()

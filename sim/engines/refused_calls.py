@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 from errno import EBADF
-from typing import NoReturn, TypeVar
+from typing import NoReturn
 
 from ..base.frames import locate_own_code
 from ..recording.outcomes import Handling
@@ -13,10 +13,8 @@ from .process_state import state_of
 
 __all__ = ["advise_host", "make_descriptor_error", "note_refusal", "refuse_blocking"]
 
-_Error = TypeVar("_Error", bound=Exception)
 
-
-def note_refusal(error: _Error, call: str) -> _Error:
+def note_refusal[Error: Exception](error: Error, call: str) -> Error:
     """Count the refusal of `call` at the program's current line, and return `error` for the caller to raise."""
     machine = running.machine()
     if machine is not None and machine.alive:

@@ -61,5 +61,5 @@ def _read_state(task: str) -> bytes:
             return os.read(descriptor, 64).rpartition(b") ")[2][:1]
         finally:
             os.close(descriptor)
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return b""

@@ -45,7 +45,7 @@ def _find_loops(file: str, line: int, function: str) -> list[ast.stmt]:
     try:
         with warnings.catch_warnings(action="ignore"):
             tree = ast.parse("".join(linecache.getlines(file)))
-    except (SyntaxError, ValueError):  # a template, or a file that has changed
+    except SyntaxError, ValueError:  # a template, or a file that has changed
         return []
     around = [node for node in ast.walk(tree) if isinstance(node, ast.stmt) and node.lineno <= line <= (node.end_lineno or 0)]
     loops: list[ast.stmt] = []

@@ -52,7 +52,7 @@ def _read_attribute(value: object, name: str) -> object:
     """Return an attribute of an instance or its class, without calling a property or `__getattr__`."""
     try:
         return object.__getattribute__(value, "__dict__")[name]
-    except (AttributeError, TypeError, KeyError):
+    except AttributeError, TypeError, KeyError:
         pass
     for kind in type(value).__mro__:
         member = vars(kind).get(name, _MISSING)

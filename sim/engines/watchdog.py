@@ -81,8 +81,7 @@ def interrupt_thread(thread: int, ended: Callable[[], bool], *, times: int) -> N
 def _drain_async_exception() -> None:
     """Consume any pending asynchronous exception by letting it be raised here.
 
-    Cancelling it with NULL would leave CPython checking for it at every call.  On Python 3.11 that hangs under a trace function, such as
-    coverage or a debugger.
+    Cancelling it with NULL would leave CPython checking for it at every call.
     """
     with contextlib.suppress(NeverYieldsError):
         raise_in(get_ident(), NeverYieldsError)

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping
 from functools import partial
 from random import Random
-from typing import TYPE_CHECKING, ClassVar, Self, TypeVar
+from typing import TYPE_CHECKING, ClassVar, Self
 
 from ..base.limits import Hosts
 from ..budget import TOO_MANY_FAULTY, affords, affords_damage, strike_hosts
@@ -28,8 +28,6 @@ __all__ = ["DiskRollback", "Twin", "disk_rollbacks", "redraw_fork", "twins"]
 
 _DURABLE_SHARE = 0.25
 """The share of drawn copies that lack the unsynced changes.  Only a snapshot of a running host's block device is like that."""
-
-_Kind = TypeVar("_Kind", bound=Fault)
 
 
 class _Copy(Fault, frozen=True, kw_only=True):
@@ -141,7 +139,7 @@ def _end_twin(world: World, pair: Pair, action: int) -> None:
         world.end_twin(pair.twin)
 
 
-def redraw_fork(fault: _Kind, random: Random, cast: Cast) -> _Kind:
+def redraw_fork[Kind: Fault](fault: Kind, random: Random, cast: Cast) -> Kind:
     """Draw the kind of copy of a twin or a rollback again, and the sides of a twin.  Return any other fault unchanged."""
     changes: dict[str, object] = {}
     if isinstance(fault, Twin):  # no kind is known to find more, so all are equally likely

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from random import Random
-from typing import TYPE_CHECKING, ClassVar, NamedTuple, Self, TypeVar
+from typing import TYPE_CHECKING, ClassVar, NamedTuple, Self
 
 import msgspec
 
@@ -27,9 +27,6 @@ __all__ = ["SHAPES", "Flap", "Partition", "Swizzle", "cut_off", "flaps", "partit
 
 SHAPES = ("isolate", "inbound", "outbound", "halves", "bridge", "majorities-ring")
 GROUPS = ("system", "outsiders", "clients")
-
-_Kind = TypeVar("_Kind", bound="_Cut")
-_Partition = TypeVar("_Partition", bound="Partition")
 
 
 class _Links(NamedTuple):
@@ -378,7 +375,7 @@ class Swizzle(_Cut, frozen=True):
 # -- mixes ------------------------------------------------------------------------------------------
 
 
-def _draw_groups(fault: _Kind, cast: Cast) -> _Kind:
+def _draw_groups[Kind: "_Cut"](fault: Kind, cast: Cast) -> Kind:
     """Return the fault with drawn groups.  The fault's other values seed the choice, so that it does not shift a schedule's later draws."""
     random = Random(keyed_integer(0, "groups", fault.describe(), fault.duration))
     outsiders = random.random() < 0.6 and bool(cast.outsiders)
@@ -389,12 +386,12 @@ def _draw_groups(fault: _Kind, cast: Cast) -> _Kind:
     return msgspec.structs.replace(fault, system=system, outsiders=outsiders, clients=clients)
 
 
-def _draw_two_sided(kind: type[_Partition], random: Random, cast: Cast) -> _Partition:
+def _draw_two_sided[Kind: Partition](kind: type[Kind], random: Random, cast: Cast) -> Kind:
     shape = random.choice(["isolate", "isolate", "inbound", "outbound", "halves"])
     return _draw_groups(kind(target=target_of(random, cast), shape=shape, duration=duration_of(random)), cast)
 
 
-def _draw_overlapping(kind: type[_Partition], random: Random, cast: Cast) -> _Partition:
+def _draw_overlapping[Kind: Partition](kind: type[Kind], random: Random, cast: Cast) -> Kind:
     shape = random.choice(["bridge", "majorities-ring"])
     return kind(target=target_of(random, cast), shape=shape, duration=duration_of(random))
 

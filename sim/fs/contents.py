@@ -11,7 +11,6 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from itertools import product
 from math import prod
-from typing import TypeAlias
 
 from .nodes import SECTOR, Inode
 from .power_loss import APPEND, DATA, LENGTH, Pending
@@ -22,7 +21,7 @@ __all__ = ["COUNTLESS", "TooManyError", "content_bound", "ext4_contents", "posix
 COUNTLESS = 10**15
 """Counts of states stop growing here."""
 
-Outcome: TypeAlias = tuple[Content, list[int]]
+type Outcome = tuple[Content, list[int]]
 """The bytes of a file, and the places of the units that a `keep` must list to get them."""
 
 
@@ -113,7 +112,7 @@ def content_bound(pending: Pending, inode: Inode) -> int:
     return bound
 
 
-_Version: TypeAlias = tuple[bytes, int]
+type _Version = tuple[bytes, int]
 """One sector after some writes: its bytes, padded with zeros, and the length to which they extend the file (0 if they do not)."""
 
 _UNWRITTEN = -1

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from functools import partial
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from .filesystem import FileSystem
 from .nodes import Directory, Inode, Node, Symlink
@@ -30,7 +30,7 @@ class LinkEntry(NamedTuple):
     target: str
 
 
-Entry: TypeAlias = FileEntry | FolderEntry | LinkEntry
+type Entry = FileEntry | FolderEntry | LinkEntry
 
 
 class Tree(NamedTuple):

@@ -25,4 +25,4 @@ def is_hole(edges: list[int], block: int) -> bool:
 
 def list_holes(edges: list[int]) -> list[range]:
     """Return the blocks of each hole, in order."""
-    return list(map(range, edges[::2], edges[1::2]))
+    return list(map(range, edges[::2], edges[1::2], strict=False))

@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from hashlib import blake2b
 from io import BytesIO
-from typing import TypeAlias
 
 __all__ = ["CHUNK", "LARGE", "ZEROS", "Content", "SparseBytes", "compare_chunks", "count_stored", "hash_content", "list_runs", "put"]
 
@@ -83,7 +82,7 @@ class SparseBytes:
         self.size = size
 
 
-Content: TypeAlias = bytearray | SparseBytes
+type Content = bytearray | SparseBytes
 
 
 def put(content: Content, offset: int, data: bytes | None) -> Content:

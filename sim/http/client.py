@@ -16,12 +16,13 @@ from dataclasses import dataclass, field
 from functools import partialmethod
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+import trio
+
 from ...properties._secrets.masking import note_variable
 from ..base.doubts import Doubt
 from ..base.error_replies import KEPT_BYTES, ErrorReply
 from ..base.frames import ADVICE
 from ..base.outcomes import Failed, Unknown
-from ..base.trio_versions import in_trio_task
 from .redirects import find_answer, find_redirect_doubt, is_relocation
 
 if TYPE_CHECKING:
@@ -192,7 +193,7 @@ class HttpClient:
             # Loading the trusted certificates is slow.  Without a context, httpcore loads them only for a TLS connection.
             "verify": None if verify is True else verify,
         }
-        if asyncio._get_running_loop() is not None or in_trio_task():
+        if asyncio._get_running_loop() is not None or trio.lowlevel.in_trio_task():
             return exchange.send_async(settings, options)
         return exchange.send(settings, options)
 

@@ -14,7 +14,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
 from functools import cached_property
-from typing import Any, Generic, Protocol, TypeVar
+from typing import Any, Protocol
 
 from ..base.user_errors import AuthorError
 from .targeting import Aim, Target
@@ -46,17 +46,14 @@ class Member(Target, Protocol):
         ...
 
 
-_Machine = TypeVar("_Machine", bound=Member)
-
-
-class _World(Protocol[_Machine]):
-    machines: dict[str, _Machine]
+class _World[Machine: Member](Protocol):
+    machines: dict[str, Machine]
     system: tuple[str, ...]
     scenario: Hooks | None
 
     def incident(self, kind: str, host: str | None = None, cause: int | None = None, **detail: Any) -> int: ...
-    def start(self, machine: _Machine) -> None: ...
-    def kill(self, machine: _Machine, *, keep: str | None = None, cause: int | None = None) -> str: ...
+    def start(self, machine: Machine) -> None: ...
+    def kill(self, machine: Machine, *, keep: str | None = None, cause: int | None = None) -> str: ...
 
 
 class JobGuess(Protocol):
@@ -68,10 +65,10 @@ class JobGuess(Protocol):
     def accept_stalled(self, machine: Any, seconds: float) -> bool: ...
 
 
-class Roster(Generic[_Machine]):
+class Roster[Machine: Member]:
     """Adds, removes and upgrades the system hosts of a world, and calls the scenario's hooks for these changes."""
 
-    def __init__(self, world: _World[_Machine]) -> None:
+    def __init__(self, world: _World[Machine]) -> None:
         self.owner = world
         self.jobs: frozenset[str] = frozenset()
         self.deploying = ""
@@ -126,12 +123,12 @@ class Roster(Generic[_Machine]):
         """Recompute `members` at its next use, because a host was added or removed."""
         vars(self).pop("members", None)
 
-    def spare(self, name: str = "") -> _Machine | None:
+    def spare(self, name: str = "") -> Machine | None:
         """Return the unused spare called `name`, or the first unused spare if `name` is empty.  Return None if there is none."""
         spares = [machine for machine in self.owner.machines.values() if machine.role == SPARE]
         return next((machine for machine in spares if not name or machine.name == name), None)
 
-    def add(self, machine: _Machine, cause: int | None = None) -> None:
+    def add(self, machine: Machine, cause: int | None = None) -> None:
         """Add a spare machine to the system and start it."""
         machine.role = "system"
         self.owner.system = (*self.owner.system, machine.name)
@@ -141,7 +138,7 @@ class Roster(Generic[_Machine]):
         if self.owner.scenario is not None:
             self.owner.scenario.added(self.owner, machine.name)
 
-    def remove(self, machine: _Machine, cause: int | None = None) -> None:
+    def remove(self, machine: Machine, cause: int | None = None) -> None:
         """Kill a machine and remove it from the system permanently."""
         self.owner.kill(machine, cause=cause)
         machine.role = REMOVED
@@ -150,7 +147,7 @@ class Roster(Generic[_Machine]):
         if self.owner.scenario is not None:
             self.owner.scenario.removed(self.owner, machine.name)
 
-    def install(self, machine: _Machine, version: str) -> None:
+    def install(self, machine: Machine, version: str) -> None:
         """Select the scenario version that a machine runs at its next start.  An empty `version` selects the original program."""
         scenario = self.owner.scenario
         assert scenario is not None
@@ -168,7 +165,7 @@ class Roster(Generic[_Machine]):
             self.owner.scenario.notice(self.owner, key)
 
 
-class Membership(Roster[_Machine], Aim[_Machine]):
+class Membership[Machine: Member](Roster[Machine], Aim[Machine]):
     """Base class for a world that inherits the methods of `Roster` and `Targeting` instead of holding them.
 
     `system` names the past and present system hosts.
@@ -184,10 +181,10 @@ class Membership(Roster[_Machine], Aim[_Machine]):
         """Record an incident and return its index."""
         raise NotImplementedError
 
-    def start(self, machine: _Machine) -> None:
+    def start(self, machine: Machine) -> None:
         """Start a machine's program for the first time."""
         raise NotImplementedError
 
-    def kill(self, machine: _Machine, *, keep: str | None = None, cause: int | None = None) -> str:
+    def kill(self, machine: Machine, *, keep: str | None = None, cause: int | None = None) -> str:
         """Kill a host."""
         raise NotImplementedError

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol
 
 from ...properties.history import Value
 from ..noise import keyed_integer
@@ -80,31 +80,28 @@ class ArmedFault:
         return (self.role is None or self.role == observed.get("role")) and (not self.phase or self.phase == observed.get("phase"))
 
 
-_Machine = TypeVar("_Machine", bound=Target)
-
-
-class _World(Protocol[_Machine]):
-    machines: dict[str, _Machine]
+class _World[Machine: Target](Protocol):
+    machines: dict[str, Machine]
     seed: int
 
     def fail(self, error: Exception) -> None: ...
 
 
-class Targeting(Generic[_Machine]):
+class Targeting[Machine: Target]:
     """Resolves the targets of faults, and injects armed faults at their injection points.
 
     `trigger` is the machine at whose injection point a fault is being injected, or None.
     """
 
-    def __init__(self, world: _World[_Machine]) -> None:
+    def __init__(self, world: _World[Machine]) -> None:
         self.world = world
-        self.trigger: _Machine | None = None
+        self.trigger: Machine | None = None
         self._choice_keys: dict[int, int] = {}
         self.after_strike: Callable[..., None] | None = None
         """Stops a simulated thread at the injection point where its host was killed or paused."""
-        self.watcher: Callable[[_Machine, str, str, object], Callable[[], None] | None] | None = None
+        self.watcher: Callable[[Machine, str, str, object], Callable[[], None] | None] | None = None
         """Sees each boundary with its peer and message, and may return a function that injects a fault there."""
-        self.observer: Callable[[_Machine, str, str, object], None] | None = None
+        self.observer: Callable[[Machine, str, str, object], None] | None = None
         """Sees each boundary just before the armed faults count it, so it can arm a fault for that very boundary."""
 
     def set_choice_key(self, number: int, key: int | None) -> None:
@@ -112,7 +109,7 @@ class Targeting(Generic[_Machine]):
         if key is not None:
             self._choice_keys[number] = key
 
-    def resolve(self, target: str) -> _Machine | None:
+    def resolve(self, target: str) -> Machine | None:
         """Return the live machine that a host name or a role such as `leader` refers to, or None.
 
         If several live hosts report the role, the host that triggered the fault wins.  Otherwise the highest `term` wins, and ties go to
@@ -126,7 +123,7 @@ class Targeting(Generic[_Machine]):
         holders = [m for m in self.world.machines.values() if m.alive and m.role != TWIN and m.observed.get("role") == target]
         return min(holders, key=lambda m: (-_term(m), m.name), default=None)
 
-    def resolve_several(self, target: str, key: int) -> list[_Machine]:
+    def resolve_several(self, target: str, key: int) -> list[Machine]:
         """Return the live machines that a target refers to.
 
         The target is `minority`, `majority`, `all`, a number of system hosts, or anything that `resolve` accepts.  The run's seed and `key`
@@ -142,11 +139,11 @@ class Targeting(Generic[_Machine]):
         chosen = sorted(system, key=lambda machine: keyed_integer(self.world.seed, "several", key, machine.name))[:count]
         return [machine for machine in chosen if machine.alive]
 
-    def has_waiting_fault(self, machine: _Machine) -> bool:
+    def has_waiting_fault(self, machine: Machine) -> bool:
         """Return True if a fault is armed on `machine`, or the schedule's triggers watch it."""
         return TRIGGERED in machine.armed or any(machine.armed.values())
 
-    def hit(self, machine: _Machine, *events: str, peer: str = "", body: object = None) -> None:
+    def hit(self, machine: Machine, *events: str, peer: str = "", body: object = None) -> None:
         """Count a boundary of `machine`, and inject the first fault that is due.  A send or a delivery has a `peer` and a `body`."""
         if self.watcher is not None and (strike := self.watcher(machine, events[-1], peer, body)) is not None:
             self._strike(machine, strike, events[0])
@@ -171,7 +168,7 @@ class Targeting(Generic[_Machine]):
                 other.disarm(ready)
             self._strike(machine, ready.strike, events[0])
 
-    def _strike(self, machine: _Machine, strike: Callable[[], None], event: str) -> None:
+    def _strike(self, machine: Machine, strike: Callable[[], None], event: str) -> None:
         outer, self.trigger = self.trigger, machine
         try:
             strike()
@@ -182,7 +179,7 @@ class Targeting(Generic[_Machine]):
         if self.after_strike is not None:
             self.after_strike(pausable=event not in ("send", "deliver"))
 
-    def has_unsynced(self, machine: _Machine) -> bool:
+    def has_unsynced(self, machine: Machine) -> bool:
         """Return True if a power loss could lose data.  Always False for servers and under `--real`.
 
         Cost: linear in the pending changes, and in the files that process hosts have opened for writing.
@@ -192,17 +189,17 @@ class Targeting(Generic[_Machine]):
         instance = getattr(machine, "instance", None)
         return instance is not None and bool(instance.has_stores())
 
-    def define_unsynced(self, test: Callable[[_Machine], bool]) -> None:
+    def define_unsynced(self, test: Callable[[Machine], bool]) -> None:
         """Let `test` instead of `has_unsynced` decide when a fault that waits for unsynced data is injected."""
         self.has_unsynced = test  # type: ignore[method-assign,assignment]
 
 
-class Aim(Targeting[_Machine]):
+class Aim[Machine: Target](Targeting[Machine]):
     """Base class for a world that inherits the methods of `Targeting` instead of holding one."""
 
     def __init__(self) -> None:
         Targeting.__init__(self, self)
-        self.machines: dict[str, _Machine] = {}
+        self.machines: dict[str, Machine] = {}
         self.seed = 0
 
     def fail(self, error: Exception) -> None:

@@ -83,7 +83,7 @@ def copy_modules() -> dict[str, object]:
     """Return a copy of `sys.modules`, which is the same object until a module changes.  Cost: about 20 ns per loaded module."""
     current = list(sys.modules.values())  # another thread may import meanwhile
     for known in _copies:
-        if len(known) == len(current) and all(map(is_, current, known.values())):
+        if len(known) == len(current) and all(map(is_, current, known.values(), strict=False)):
             return known
     copy: dict[str, object] = dict(sys.modules)
     _copies[:] = [copy]

@@ -10,7 +10,7 @@ import os
 from collections.abc import Awaitable, Callable, Iterable
 from errno import EINVAL
 from socket import MSG_DONTWAIT, MSG_PEEK, MSG_WAITALL
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 from trio.lowlevel import checkpoint
 
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 __all__ = ["AT_ONCE", "PEEK", "WAIT_ALL", "Bytes", "Deadline", "Description", "Hold"]
 
-Bytes: TypeAlias = bytes | bytearray | memoryview
+type Bytes = bytes | bytearray | memoryview
 
 PEEK, AT_ONCE, WAIT_ALL = int(MSG_PEEK), int(MSG_DONTWAIT), int(MSG_WAITALL)
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import sys
 from collections.abc import Iterable
 from errno import EINVAL, EOPNOTSUPP
 from math import isnan
@@ -51,11 +50,11 @@ def check_seconds(value: Any, unit: float = 1.0) -> float:
     """Return a duration in seconds.  `value` counts units of `unit` seconds.
 
     Raises:
-        TypeError: It is neither a float nor an integer, nor, from Python 3.15 on, another real number.
+        TypeError: It is not a real number.
         ValueError: It is NaN.
         OverflowError: It is infinite, or more than 292 years.
     """
-    if sys.version_info >= (3, 15) and not hasattr(value, "__index__") and hasattr(value, "__float__"):
+    if not hasattr(value, "__index__") and hasattr(value, "__float__"):
         value = float(value)
     if not isinstance(value, float):
         value = index(value)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 from zlib import crc32
 
 from .address import ANYWHERE, Endpoint
@@ -12,8 +12,6 @@ if TYPE_CHECKING:
     from .socket import SimSocket
 
 __all__ = ["conflict", "covers", "share_port"]
-
-_Receiver = TypeVar("_Receiver")
 
 
 def conflict(wanting: SimSocket, other: SimSocket, address: str, port: int) -> bool:
@@ -32,7 +30,7 @@ def conflict(wanting: SimSocket, other: SimSocket, address: str, port: int) -> b
     return covers(address, wanting.options, other_address) or covers(other_address, other.options, address)
 
 
-def share_port(receivers: list[_Receiver], source: Endpoint) -> _Receiver:
+def share_port[Receiver](receivers: list[Receiver], source: Endpoint) -> Receiver:
     """Choose among the receivers that share a port with SO_REUSEPORT.  As on Linux, a hash of the sender's endpoint decides."""
     if len(receivers) == 1:
         return receivers[0]

@@ -65,7 +65,7 @@ def read_state(path: str, *, is_listed: bool = False) -> str:
             return _describe_content(path, status, is_listed)
         link = Path(path)
         return f"{_describe_content(path, link.stat(), is_listed)} at {link.readlink()}"
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return ABSENT
 
 
@@ -93,7 +93,7 @@ def _hash_file(path: str, _stamp: str) -> str:
 def _read_stamp(path: str) -> str:
     try:
         return _format_stamp(os.stat(path))  # noqa: PTH116  # this is called for thousands of paths
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return ABSENT
 
 

@@ -39,7 +39,7 @@ def _find(root: Path, shadow: Shadow | None, path: str) -> Entry | None:
 def _find_real(path: Path) -> Entry | None:
     try:
         mode = path.lstat().st_mode
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return None
     if stat.S_ISDIR(mode):
         return FolderEntry(partial(_list_names, path))

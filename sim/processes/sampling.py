@@ -48,7 +48,7 @@ def sample_functions(pid: int) -> str:
         name = Path(task, "comm").read_text(encoding="utf-8", errors="replace").strip()
         maps = os.fsdecode(Path(task, "maps").read_bytes())
         places = Counter(_name_address(maps, _read_counter(pid, task)) for _ in range(_SAMPLES))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return ""
     return f"its thread `{name}` runs in " + ", ".join(place for place, _ in places.most_common(_SHOWN))
 

@@ -32,7 +32,7 @@ def _reads_unseen(program: Path) -> bool:
     try:
         with program.open("rb") as file:
             header = file.read(_HEADER_BYTES)
-    except (FileNotFoundError, NotADirectoryError, IsADirectoryError):
+    except FileNotFoundError, NotADirectoryError, IsADirectoryError:
         return False
     except OSError:
         return True

@@ -85,5 +85,5 @@ def encode_detail(value: object) -> bytes:
     """Encode the detail of an incident as canonical bytes."""
     try:
         return _encoder.encode(value)
-    except (TypeError, ValueError, ArithmeticError):  # a long integer, or a set that cannot be sorted
+    except TypeError, ValueError, ArithmeticError:  # a long integer, or a set that cannot be sorted
         return identify(tuple(sorted(value.items())) if isinstance(value, dict) else value).encode(errors="backslashreplace")

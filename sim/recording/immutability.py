@@ -82,8 +82,8 @@ def is_sortable(items: frozenset[Any]) -> bool:
         return True
     try:
         ordered = sorted(items)
-        return all(map(lt, ordered, ordered[1:]))
-    except (TypeError, ArithmeticError):
+        return all(map(lt, ordered, ordered[1:], strict=False))
+    except TypeError, ArithmeticError:
         return False
 
 

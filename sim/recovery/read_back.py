@@ -162,7 +162,7 @@ def read_keys_back(caller: Caller, calm: float, *, expects_all: bool) -> Unread:
         if attempt:
             caller.wait(PAUSE)
         while not caller.world.stopped and (reads := plan.take(len(clients.list_idle()))):
-            for read, result in zip(reads, caller.call(*map(Read.on, reads, clients.list_idle())), strict=True):
+            for read, result in zip(reads, caller.call(*map(Read.on, reads, clients.list_idle(), strict=False)), strict=True):
                 plan.report(read, is_ok=result.outcome is OK)
     for read, client in plan.reread_contested(clients.list_idle()):
         plan.report(read, is_ok=caller.call(read.on(client))[0].outcome is OK)

@@ -40,7 +40,7 @@ def find_use(owner: type, name: str, programs: Iterable[object] = ()) -> Use:
             continue
         try:
             tree = ast.parse(inspect.getsource(sys.modules[module]))
-        except (KeyError, OSError, TypeError, SyntaxError):  # as in a notebook
+        except KeyError, OSError, TypeError, SyntaxError:  # as in a notebook
             uses.append(Use.POSSIBLE)
         else:
             uses += _list_uses(tree, name, class_names)

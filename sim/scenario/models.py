@@ -5,7 +5,7 @@ from __future__ import annotations
 import copy
 import inspect
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Any, Protocol, Self, TypeGuard, TypeVar
+from typing import Any, Protocol, Self, TypeGuard
 
 from ...properties.history import REVOKE
 from ...properties.verdict import Property, takes_revocations
@@ -14,8 +14,6 @@ from .key_theft import KeyTheft
 from .replicas import group_replicas
 
 __all__ = ["bind_models", "check_models", "is_seen_by_model"]
-
-_Property = TypeVar("_Property", bound=Property)
 
 
 class _ModelCheck(Protocol):
@@ -45,7 +43,7 @@ def _list_model_checks(properties: Iterable[object]) -> Iterator[_ModelCheck]:
         yield from _list_model_checks(_list_parts(prop))
 
 
-def bind_models(properties: Iterable[_Property], scenario: Scenario | type[Scenario]) -> list[_Property]:
+def bind_models[PropertyT: Property](properties: Iterable[PropertyT], scenario: Scenario | type[Scenario]) -> list[PropertyT]:
     """Return the properties, with a copy in place of each that needs to know the scenario."""
     return [_bind(prop, scenario) for prop in properties]
 

@@ -36,6 +36,6 @@ def map_leaves(value: Value, change: Callable[[Value], Value]) -> Value:
     if parts is None:
         return change(value)
     changed = [map_leaves(part, change) for part in parts]
-    if all(map(is_, parts, changed)):
+    if all(map(is_, parts, changed, strict=False)):
         return value
     return replace_parts(value, changed)

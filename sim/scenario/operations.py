@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import inspect
 import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, MutableMapping
 from enum import StrEnum
 from operator import is_
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -47,12 +47,9 @@ class OperationSpec(msgspec.Struct, frozen=True):
     """Whether the weight is 0 only because an argument has no source."""
 
 
-_Method = TypeVar("_Method", bound=Callable[..., Any])
-
-
-def operation(
+def operation[Method: Callable[..., Any]](
     *_misused: object, timeout: float = 2.0, weight: float | None = None, final: bool = False, **arguments: object
-) -> Callable[[_Method], _Method]:
+) -> Callable[[Method], Method]:
     """Mark a method of a scenario as a client operation.
 
     Four more keywords describe the operation.  If the method itself has an argument of that name, the keyword is its source instead.
@@ -83,7 +80,7 @@ def operation(
         where = format_location(defined_at(_misused[0]))
         raise ScenarioError(f"write @operation() and not @operation{where}: the parentheses are required")
 
-    def mark(method: _Method) -> _Method:
+    def mark(method: Method) -> Method:
         share = weight if weight is not None else 0.0 if final else 1.0
         sources = {name: _copy_source(source) for name, source in arguments.items()}
         declared = _pop_effect(method, sources), _pop_flag(method, sources, "may_block"), _pop_flag(method, sources, "must_end")
@@ -105,10 +102,10 @@ def _copy_source(source: object) -> object:
     if type(source) is not list and type(source) is not tuple:
         return source
     snapshots = list(map(take_template, source))
-    return source if all(map(is_, snapshots, source)) else type(source)(snapshots)
+    return source if all(map(is_, snapshots, source, strict=False)) else type(source)(snapshots)
 
 
-def _note_declaration(namespace: dict[str, Any], method: Callable[..., Any]) -> None:
+def _note_declaration(namespace: MutableMapping[str, Any], method: Callable[..., Any]) -> None:
     """List an operation in the class body that declares it.  The finished class has only the last definition of each name."""
     if "__qualname__" in namespace:
         namespace.setdefault("__killpoint_declared__", []).append(method)

@@ -12,7 +12,6 @@ from collections.abc import Callable, Hashable, Iterator, Sequence
 from contextlib import suppress
 from functools import lru_cache
 from operator import itemgetter
-from typing import TypeAlias
 
 from ...properties.history import Value
 from ...properties.values.snapshots import take_template
@@ -22,8 +21,8 @@ from .nested_values import Leaf, list_leaves, list_parts, map_leaves
 
 __all__ = ["Layout", "fill", "fill_keys", "find_keys", "find_layout", "list_placeholders", "matches", "replace_keys"]
 
-Placeholder: TypeAlias = Unique | KeyChoice
-ChooseKey: TypeAlias = Callable[[Sequence[Value]], Value]
+Placeholder = Unique | KeyChoice
+type ChooseKey = Callable[[Sequence[Value]], Value]
 
 _KEY = re.compile("k[0-9]+")
 _FIRST: ChooseKey = itemgetter(0)
@@ -61,7 +60,7 @@ def matches(template: Value, value: Value) -> bool:
     expected, parts = list_parts(template), list_parts(value)
     if expected is None or parts is None:
         return template == value
-    return len(expected) == len(parts) and all(map(matches, expected, parts))
+    return len(expected) == len(parts) and all(map(matches, expected, parts, strict=False))
 
 
 class Layout:

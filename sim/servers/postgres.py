@@ -9,7 +9,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping
 from functools import cache, lru_cache, partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import TYPE_CHECKING, Any
 
 from ..apps.entry import App
 from ..apps.process_app import ProcessApp
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 
 __all__ = ["Postgres", "Schema"]
 
-Schema: TypeAlias = str | os.PathLike[str] | Callable[[str], object] | App | ProcessApp
+type Schema = str | os.PathLike[str] | Callable[[str], object] | App | ProcessApp
 
 _OLDEST = 12
 

@@ -6,7 +6,7 @@ Simulated and real runs wait and call in different ways.  Both take their decisi
 from __future__ import annotations
 
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from ...properties.invariants.safety import add_no_crash
 from ...properties.verdict import Property
@@ -26,35 +26,33 @@ Without them, the last fault would end as it begins, and an armed fault would ne
 number, so changing it would change the run of every saved schedule.
 """
 
-_Result_co = TypeVar("_Result_co", covariant=True)
 
-
-class Steps(Protocol[_Result_co]):
+class Steps[Result](Protocol):
     """The steps of a recovery phase.  A simulated run performs each at once, and a real run returns an awaitable."""
 
     def is_stopped(self) -> bool:
         """Return True if the run has ended early."""
 
-    def mark_start(self) -> _Result_co:
+    def mark_start(self) -> Result:
         """Record in the history that the phase begins now."""
 
-    def recover(self, *, is_last: bool) -> _Result_co:
+    def recover(self, *, is_last: bool) -> Result:
         """End all faults, restart the dead hosts, and give the system its time."""
 
-    def await_programs(self) -> _Result_co:
+    def await_programs(self) -> Result:
         """Wait for the programs that are to return."""
 
-    def read_keys(self, *, is_last: bool) -> _Result_co:
+    def read_keys(self, *, is_last: bool) -> Result:
         """Read the written keys back."""
 
-    def strike(self, number: int, seconds: float) -> _Result_co:
+    def strike(self, number: int, seconds: float) -> Result:
         """Inject the waiting fault at a position of the schedule, and let time pass."""
 
-    def read_final_state(self) -> _Result_co:
+    def read_final_state(self) -> Result:
         """Call the final operations."""
 
 
-def take_steps(steps: Steps[_Result_co], scenario: Scenario, header: Schedule, failovers: Mapping[int, Inject]) -> Iterator[_Result_co]:
+def take_steps[Result](steps: Steps[Result], scenario: Scenario, header: Schedule, failovers: Mapping[int, Inject]) -> Iterator[Result]:
     """Call the steps of the recovery phase in order, and yield the result of each."""
     for number, action in failovers.items():
         yield steps.recover(is_last=False)

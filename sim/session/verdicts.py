@@ -54,7 +54,7 @@ def collect_verdicts(
     """
     log = world.event_log
     if log.inconclusive is not None and log.verdict is None:
-        latest = map(verdict_after_stop, properties, log.monitors)
+        latest = map(verdict_after_stop, properties, log.monitors, strict=False)
         proved = [verdict for verdict in latest if verdict.status is Status.INVALID]
         marks = dict.fromkeys(map(property_name, properties), make_mark(log.inconclusive))
         return Verdicts([*map(world.errors.doubt, proved), log.inconclusive], {}, marks)

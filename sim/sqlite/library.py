@@ -92,7 +92,7 @@ def _find_functions() -> list[int]:
     try:
         module = ctypes.CDLL(getattr(_sqlite3, "__file__", None))
         return [ctypes.cast(module[f"sqlite3_{name}"], c_void_p).value or 0 for name in _FUNCTIONS]
-    except (OSError, AttributeError):
+    except OSError, AttributeError:
         return _find_hidden_functions()
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import errno
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import apsw
 
@@ -21,8 +21,6 @@ __all__ = ["NAME", "Locks", "SimFile", "full_name", "register"]
 
 NAME = "killpoint"
 """The name of the VFS, for `apsw.Connection(path, vfs=...)`."""
-
-_Result = TypeVar("_Result")
 
 
 def running_machine() -> Machine:
@@ -100,7 +98,7 @@ class SimFile(DatabaseFile):
         if self._delete:
             self._unless_dead(lambda: delete(self.machine, self.name))
 
-    def _unless_dead(self, operation: Callable[[], _Result]) -> _Result | None:
+    def _unless_dead[Result](self, operation: Callable[[], Result]) -> Result | None:
         """Run a file operation and translate its errors.  For a killed program, do nothing and return None.
 
         Raises:

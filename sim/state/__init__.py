@@ -7,10 +7,10 @@ function may use, and `reach.py` thereby distinguishes the hosts' state from the
 """
 
 from .caches import is_lazy_import, is_state
-from .holders import FROZEN_DICTS, MISSING, SCALARS, Attributes, FunctionCache, Holder, Items, Value
+from .holders import MISSING, SCALARS, Attributes, FunctionCache, Holder, Items, Value
 from .memos import is_standard_memo
 from .packages import is_library, is_user_module
 from .watch import Change, StateWatch, list_standard_objects
 
 __all__ = ["MISSING", "SCALARS", "Attributes", "Change", "FunctionCache", "Holder", "Items", "StateWatch", "Value", "is_lazy_import"]
-__all__ += ["FROZEN_DICTS", "is_library", "is_standard_memo", "is_state", "is_user_module", "list_standard_objects"]
+__all__ += ["is_library", "is_standard_memo", "is_state", "is_user_module", "list_standard_objects"]

@@ -13,7 +13,7 @@ from typing import Any
 from weakref import ref
 
 from ..cpython.lazy_imports import find_lazy_target
-from .holders import FROZEN_DICTS, MISSING, SCALARS, Attributes, FunctionCache, Items, attributes_of, globals_of
+from .holders import MISSING, SCALARS, Attributes, FunctionCache, Items, attributes_of, globals_of
 from .watch import Change, find_module
 
 __all__ = ["HOST_FACTS", "is_lazy_import", "is_state"]
@@ -26,7 +26,7 @@ HOST_FACTS = frozenset(
 )
 """The names through which a function learns something that differs between hosts or starts."""
 
-_PLAIN = (*SCALARS, *FROZEN_DICTS, frozenset, Enum)
+_PLAIN = (*SCALARS, frozendict, frozenset, Enum)
 _METHODS = (MethodType, BuiltinFunctionType)
 _CODE = (type, ModuleType, FunctionType, BuiltinFunctionType, CodeType, re.Pattern, Enum, classmethod, staticmethod, property)
 

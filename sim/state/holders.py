@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import builtins
 import functools
 import gc
-import sys
 from collections import OrderedDict, deque
 from collections.abc import Collection, Iterable, Iterator
 from itertools import count
@@ -13,16 +11,13 @@ from types import CellType, MemberDescriptorType, ModuleType
 from typing import Any
 from weakref import WeakKeyDictionary
 
-__all__ = ["FROZEN_DICTS", "MISSING", "SCALARS", "Attribute", "Attributes", "FunctionCache", "Holder", "Items", "Value"]
+__all__ = ["MISSING", "SCALARS", "Attribute", "Attributes", "FunctionCache", "Holder", "Items", "Value"]
 __all__ += ["attributes_of", "create_holders", "globals_of"]
 
 MISSING: Any = object()
 """The value of an entry that does not exist."""
 
 SCALARS = frozenset({type(None), bool, int, float, complex, str, bytes})
-
-FROZEN_DICTS: tuple[Any, ...] = (vars(builtins)["frozendict"],) if sys.version_info >= (3, 15) else ()
-"""The built-in `frozendict`, if there is one.  It is not a subclass of `dict`."""
 
 _CACHE = type(functools.cache(int))
 
@@ -189,7 +184,7 @@ class _Slots(Holder):
     def _get(self, slot: Any) -> object:
         try:
             return slot.__get__(self.owner)
-        except (AttributeError, ValueError):  # an empty slot or cell
+        except AttributeError, ValueError:  # an empty slot or cell
             return MISSING
 
     def write(self, content: list[tuple[Any, Any]]) -> None:

@@ -20,7 +20,6 @@ from weakref import ref
 
 from ..base.frames import is_installed
 from .holders import (
-    FROZEN_DICTS,
     MISSING,
     SCALARS,
     Attribute,
@@ -106,7 +105,7 @@ class _Group:
         return [*chain.from_iterable(self._views), *gc.get_referents(*self._others)]
 
     def _list_suspects(self, content: list[object]) -> list[_Entry]:
-        is_same = len(content) == len(self._saved) and all(map(is_, content, self._saved))
+        is_same = len(content) == len(self._saved) and all(map(is_, content, self._saved, strict=False))
         return self._values if is_same else self._entries
 
     def list_changed(self) -> list[_Entry]:
@@ -212,7 +211,7 @@ class StateWatch:
         self._seen[id(value)] = value
         if kind is FunctionType:
             return self._enter_function(value, path, module)
-        if kind in FROZEN_DICTS:
+        if kind is frozendict:
             value, kind = tuple(value.values()), tuple
         if kind is tuple:
             return [holder for part in value[:_WIDTH] if _may_hold_state(part) for holder in self._enter(part, path, module)]

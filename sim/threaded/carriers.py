@@ -29,8 +29,8 @@ __all__ = ["VARIABLE", "Carrier", "GreenletCarrier", "RealCarrier", "choose_carr
 VARIABLE = "KILLPOINT_THREADS"
 
 _get_loop, _set_loop = asyncio._get_running_loop, asyncio._set_running_loop
-_swap_task = getattr(asyncio.tasks, "_swap_current_task", None) if sys.version_info >= (3, 14) else None
-"""From Python 3.14 on, the current task is in the thread state too."""
+_swap_task = vars(asyncio.tasks)["_swap_current_task"]
+"""The current task is in the thread state too."""
 
 _LOCK = dict(vars(_thread.LockType))
 """The real methods of locks, which `locks.py` replaces."""
@@ -75,34 +75,30 @@ class GreenletCarrier:
         first.parent = self.greenlet.getcurrent()
         outer = _get_loop()  # the world may be driven from an event loop, as in a notebook
         if outer is not None:
-            outer_task = _swap_task and _swap_task(outer, None)
+            outer_task = _swap_task(outer, None)
             _set_loop(None)
-        a, b, c, d, e = slots if len(slots) > 3 else (*slots, 0, 0)
+        a, b, c, d, e = slots
         # The exchanges contain no call and no loop, so neither Ctrl-C nor the watchdog can interrupt them.
         words[a], words[b], words[c], saved[0], saved[1], saved[2] = saved[0], saved[1], saved[2], words[a], words[b], words[c]
-        if d:
-            words[d], words[e], saved[3], saved[4] = saved[3], saved[4], words[d], words[e]
+        words[d], words[e], saved[3], saved[4] = saved[3], saved[4], words[d], words[e]
         try:
             if self._loop is not None:
                 _set_loop(self._loop)
-                if _swap_task is not None:
-                    _swap_task(self._loop, self._task)
+                _swap_task(self._loop, self._task)
             if coverage is None:
                 self._current.switch()
             else:
                 coverage.switch(self._current.switch)
             self._loop = loop = _get_loop()
             if loop is not None:
-                if _swap_task is not None:
-                    self._task = _swap_task(loop, None)
+                self._task = _swap_task(loop, None)
                 _set_loop(None)
         finally:
             words[a], words[b], words[c], saved[0], saved[1], saved[2] = saved[0], saved[1], saved[2], words[a], words[b], words[c]
-            if d:
-                words[d], words[e], saved[3], saved[4] = saved[3], saved[4], words[d], words[e]
+            words[d], words[e], saved[3], saved[4] = saved[3], saved[4], words[d], words[e]
             if outer is not None or _get_loop() is not None:
                 _set_loop(outer)
-                if outer is not None and _swap_task is not None:
+                if outer is not None:
                     _swap_task(outer, outer_task)
         if first.dead:
             self._loop = self._task = None

@@ -16,7 +16,7 @@ from typing import Any, ClassVar
 
 from ..engines import driving as running
 
-__all__ = ["ResumeTracing", "ThreadCoverage", "is_coverage", "preemptible", "relay_real_thread", "report_line"]
+__all__ = ["ThreadCoverage", "is_coverage", "preemptible", "relay_real_thread", "report_line"]
 
 preemptible: dict[int, CodeType] = {}
 """The functions, by `id`, whose lines `line_events.py` watches through `sys.monitoring`."""
@@ -30,8 +30,8 @@ def is_coverage(trace: object) -> bool:
 class _Relay:
     """A trace function that forwards a simulated thread's events to coverage.
 
-    - It forwards only the events of frames whose start it has seen.  Python 3.11 reports no calls inside a preemption, and `ctrace`
-      alone would take their returns for those of the program.
+    - It forwards only the events of frames whose start it has seen.  `ctrace` alone would take the returns of other frames for those
+      of the program.
     - It leaves the lines of `preemptible` functions to `report_line`.  Python calls a trace function before the tools of
       `sys.monitoring`, but a thread that is preempted before a line may never run it.
     """
@@ -53,20 +53,6 @@ def report_line(frame: FrameType) -> None:
     """Report to coverage that a frame of a `preemptible` function now runs its line."""
     if type(trace := frame.f_trace) is _Relay and frame.f_trace_lines:
         trace.tracer(frame, "line", None)
-
-
-class ResumeTracing:
-    """A stand-in for a frame's `f_trace` that installs `tracer` when it is freed.
-
-    If a trace function raises, Python removes it and then clears `f_trace`.  The handlers of that exception would not be measured.
-    """
-
-    def __init__(self, frame: FrameType, tracer: Any) -> None:
-        self._frame, self._tracer = frame, tracer
-
-    def __del__(self) -> None:
-        sys.settrace(self._tracer)
-        self._frame.f_trace = self._tracer
 
 
 def relay_real_thread() -> None:

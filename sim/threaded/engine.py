@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import inspect
-import sys
 from _thread import get_ident
 from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine
@@ -395,7 +394,6 @@ class ThreadEngine:
         if self._quiet_lines is not None:
             self._quiet_lines.close()
             self._quiet_lines = None
-        tracer = sys.gettrace()
         reachable = self._carrier is not GreenletCarrier or self._os_thread == get_ident()
         self.threads.update(self.shelved)
         self.shelved.clear()
@@ -408,8 +406,6 @@ class ThreadEngine:
                 if thread.carrier is not None:
                     _abandoned.append(thread.carrier)
                 self._forget(thread)
-        if sys.gettrace() is not tracer:  # on Python 3.11, unwinding a preempted thread raises inside the trace function
-            sys.settrace(tracer)
         for task in list(self.asyncio_tasks.values()):
             # A task's finalizer is written in C, so the finalizer tracker does not know it.  It would log during a later run.
             task._log_destroy_pending = task._log_traceback = False  # type: ignore[attr-defined]

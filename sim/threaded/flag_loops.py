@@ -74,11 +74,11 @@ class LoopWatch:
         engine = thread.engine
         may_switch = has_looped and not engine.halted and _has_partner(thread) and can_suspend(frame, in_loops=True)
         if may_switch and is_unchanged:
-            call_as_program(frame, thread.spin, _POLLS, THREAD_YIELDS)
+            call_as_program(thread.spin, _POLLS, THREAD_YIELDS)
             return
         thread.loop_watch = None
         if may_switch and any(other.carrier is None for other in engine.runnable):  # the loop may count its attempts
-            call_as_program(frame, thread.yield_to_others)
+            call_as_program(thread.yield_to_others)
 
 
 def _has_partner(thread: SimThread) -> bool:
@@ -126,8 +126,7 @@ class QuietLines:
         """Pass a line to the thread's watch, or end the events of this turn if it has none."""
         if thread.loop_watch is not None:
             thread.loop_watch.on_line(thread, frame, state, line)
-        elif thread.lines is not None:
-            thread.lines.detach()
+        else:
             thread.lines = None
 
     def on_inner_point(self, thread: SimThread, frame: FrameType, state: FrameState, point: InnerPoint) -> None:

@@ -1,27 +1,23 @@
 """Call a listener before each line of the watched functions that a simulated thread executes, and at chosen points inside lines.
 
-From Python 3.12 on this uses a `sys.monitoring` tool, which is independent of debuggers and coverage.  Python 3.11 has one trace function
-per thread, so `_Tracer` takes its place while a simulated thread runs, and forwards every event to it.
+This uses a `sys.monitoring` tool, which is independent of debuggers and coverage.
 """
 
 from __future__ import annotations
 
-import inspect
-import os
 import sys
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from collections.abc import Callable, Iterable
+from sys import monitoring
 from types import CodeType, FrameType, FunctionType, MethodType
-from typing import TYPE_CHECKING, Any, ClassVar, Protocol
+from typing import TYPE_CHECKING, ClassVar, Protocol
 
 from ..base.origins import on_new_project
 from ..cpython.bytecode import repeats_line
-from ..cpython.operands import write_back_locals
 from ..cpython.tracing import callback_depth
-from ..engines.watchdog import watchdog
 from .code_files import CodeFile, classify
 from .context import here
-from .coverage_tracers import ResumeTracing, is_coverage, preemptible, report_line
+from .coverage_tracers import preemptible, report_line
 
 if TYPE_CHECKING:
     from ..cpython.switch_points import InnerPoint
@@ -32,18 +28,6 @@ __all__ = ["FrameState", "LineEvents", "Listener", "call_as_program", "enter_wit
 
 _TOOL_IDS = (4, 3)
 """The `sys.monitoring` ids that are not reserved for debuggers, coverage, profilers and optimizers."""
-_DISPLACED = (
-    "killpoint: a debugger replaced the trace function that preempts threads on Python 3.11, so this run may differ from the recorded one; "
-    "debug it on Python 3.12 or later\n"
-)
-_RESUMABLE = inspect.CO_GENERATOR | inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
-_SKIPPED_PACKAGES = ("asyncio.", "killpoint.sim.")
-_skipped_modules: set[object] = {"selectors"}
-"""The names of modules that are never watched and that an event loop calls all the time.
-
-`_Tracer` looks here first, because reading a frame's code calls the audit hook.  It adds each module of `_SKIPPED_PACKAGES` that it meets.
-"""
-_monitoring: Any = getattr(sys, "monitoring", None)
 
 
 class FrameState:
@@ -83,13 +67,13 @@ class Listener(Protocol):
         """Handle the start of any function of an installed package."""
 
 
-class _Monitor:
+class LineEvents:
     """The events of one incarnation, from `sys.monitoring`.  All instances share one tool.
 
     Only the starts of functions are monitored globally.  The first start of a watched function turns on its own events.
     """
 
-    instances: ClassVar[list[_Monitor]] = []
+    instances: ClassVar[list[LineEvents]] = []
     tool = 0
     examined: ClassVar[dict[int, CodeType]] = {}
     """The functions whose events suit the watchlists of all instances, by `id`."""
@@ -100,16 +84,16 @@ class _Monitor:
         self._open()
 
     def _open(self) -> None:
-        if not _Monitor.instances:
+        if not LineEvents.instances:
             _claim_tool()
-        _Monitor.instances.append(self)
+        LineEvents.instances.append(self)
 
     def include(self, frames: Iterable[FrameType]) -> None:
         """Apply a new watchlist, also to the code of suspended frames."""
-        _Monitor.examined.clear()
+        LineEvents.examined.clear()
         self.states.clear()
         if self.listener.counts_packages or self.listener.watchlist.has_packages:
-            _monitoring.restart_events()  # the starts of packages' functions may have been disabled
+            monitoring.restart_events()  # the starts of packages' functions may have been disabled
         for frame in frames:
             if classify(frame.f_code.co_filename).name:
                 _instrument(frame.f_code)
@@ -121,7 +105,7 @@ class _Monitor:
     def restart(self, frames: Iterable[FrameType]) -> None:
         """Forget the past of all frames, because events may have been missed.  This also undoes `close`."""
         self.states.clear()
-        if self not in _Monitor.instances:
+        if self not in LineEvents.instances:
             self._open()
             self.include(frames)
 
@@ -135,64 +119,58 @@ class _Monitor:
             state = self.states[id(frame)] = FrameState(watched)
         return state
 
-    def attach(self) -> None:
-        """Do nothing, because the tool sees all threads."""
-
-    def detach(self) -> None:
-        """Do nothing."""
-
     def close(self) -> None:
         """Free the tool if no other incarnation uses it."""
-        if self not in _Monitor.instances:
+        if self not in LineEvents.instances:
             return
-        _Monitor.instances.remove(self)
-        if not _Monitor.instances:
+        LineEvents.instances.remove(self)
+        if not LineEvents.instances:
             for code in preemptible.values():
-                _monitoring.set_local_events(_Monitor.tool, code, 0)
+                monitoring.set_local_events(LineEvents.tool, code, 0)
             preemptible.clear()
-            _Monitor.examined.clear()
-            _monitoring.set_events(_Monitor.tool, 0)
-            _monitoring.free_tool_id(_Monitor.tool)
+            LineEvents.examined.clear()
+            monitoring.set_events(LineEvents.tool, 0)
+            monitoring.free_tool_id(LineEvents.tool)
 
 
 def _claim_tool() -> None:
-    free = [number for number in _TOOL_IDS if _monitoring.get_tool(number) is None]
+    free = [number for number in _TOOL_IDS if monitoring.get_tool(number) is None]
     if not free:
         raise RuntimeError("preempting threads needs the sys.monitoring tool id 3 or 4; stop one of the tools that use them")
-    tool = _Monitor.tool = free[0]
-    events = _monitoring.events
-    _monitoring.use_tool_id(tool, "killpoint")
-    _monitoring.register_callback(tool, events.PY_START, _on_monitored_start)
-    _monitoring.register_callback(tool, events.PY_RESUME, _on_monitored_resume)
-    _monitoring.register_callback(tool, events.PY_THROW, _on_monitored_throw)
-    _monitoring.register_callback(tool, events.LINE, _on_monitored_line)
-    _monitoring.register_callback(tool, events.JUMP, _on_monitored_jump)
-    _monitoring.register_callback(tool, events.INSTRUCTION, _on_monitored_instruction)
-    _monitoring.register_callback(tool, events.CALL, _on_monitored_call)
-    _monitoring.set_events(tool, events.PY_START | events.PY_RESUME | events.PY_THROW)
+    tool = LineEvents.tool = free[0]
+    events = monitoring.events
+    monitoring.use_tool_id(tool, "killpoint")
+    monitoring.register_callback(tool, events.PY_START, _on_monitored_start)
+    monitoring.register_callback(tool, events.PY_RESUME, _on_monitored_resume)
+    monitoring.register_callback(tool, events.PY_THROW, _on_monitored_throw)
+    monitoring.register_callback(tool, events.LINE, _on_monitored_line)
+    monitoring.register_callback(tool, events.JUMP, _on_monitored_jump)
+    monitoring.register_callback(tool, events.INSTRUCTION, _on_monitored_instruction)
+    monitoring.register_callback(tool, events.CALL, _on_monitored_call)
+    monitoring.set_events(tool, events.PY_START | events.PY_RESUME | events.PY_THROW)
 
 
 def _instrument(code: CodeType) -> None:
     """Turn on the events of a function that any incarnation needs."""
-    _Monitor.examined[id(code)] = code
+    LineEvents.examined[id(code)] = code
     events = 0
-    for monitor in _Monitor.instances:
+    for monitor in LineEvents.instances:
         watched = monitor.listener.watchlist.find(code)
         if watched is None:
             continue
-        events |= _monitoring.events.LINE | _monitoring.events.JUMP
+        events |= monitoring.events.LINE | monitoring.events.JUMP
         if watched.inner:
-            events |= _monitoring.events.INSTRUCTION
+            events |= monitoring.events.INSTRUCTION
         if monitor.listener.tracks_calls:
-            events |= _monitoring.events.CALL
+            events |= monitoring.events.CALL
     if events:
         preemptible[id(code)] = code
-        _monitoring.set_local_events(_Monitor.tool, code, events)
+        monitoring.set_local_events(LineEvents.tool, code, events)
 
 
 def _on_monitored_start(code: CodeType, offset: int) -> object:
     thread = here.thread
-    if thread is not None and isinstance(thread.lines, _Monitor):
+    if thread is not None and thread.lines is not None:
         thread.lines.states.pop(id(sys._getframe(1)), None)  # an earlier frame may have had this address
     return _on_monitored_resume(code, offset)
 
@@ -201,14 +179,14 @@ def _on_monitored_resume(code: CodeType, _offset: int) -> object:
     # The first line of a one-line function has an event only while its start is monitored, so watched functions are never disabled.
     file = classify(code.co_filename)
     if not file.name:
-        return _monitoring.DISABLE
+        return monitoring.DISABLE
     if file.module:
         thread = here.thread
         if thread is not None and thread.lines is not None and thread.lines.listener.counts_packages:
             thread.lines.listener.on_package(thread, file)
-        elif not any(monitor.listener.counts_packages or monitor.listener.watchlist.covers(file) for monitor in _Monitor.instances):
-            return _monitoring.DISABLE
-    if id(code) not in _Monitor.examined:
+        elif not any(monitor.listener.counts_packages or monitor.listener.watchlist.covers(file) for monitor in LineEvents.instances):
+            return monitoring.DISABLE
+    if id(code) not in LineEvents.examined:
         _instrument(code)
     return None
 
@@ -219,7 +197,7 @@ def _on_monitored_throw(code: CodeType, offset: int, _error: BaseException) -> N
 
 def _on_monitored_line(_code: CodeType, line: int) -> None:
     thread, frame = here.thread, sys._getframe(1)
-    if thread is not None and isinstance(monitor := thread.lines, _Monitor) and (state := monitor.state_of(frame)) is not None:
+    if thread is not None and (monitor := thread.lines) is not None and (state := monitor.state_of(frame)) is not None:
         monitor.listener.on_line(thread, frame, state, line)
         state.previous_line = line
     if frame.f_trace is not None:
@@ -229,9 +207,9 @@ def _on_monitored_line(_code: CodeType, line: int) -> None:
 def _on_monitored_jump(code: CodeType, source: int, target: int) -> object:
     """Show the loop watch an iteration within one line, for which only `sys.settrace` has a line event."""
     if not repeats_line(code, source, target):
-        return _monitoring.DISABLE
+        return monitoring.DISABLE
     thread, frame = here.thread, sys._getframe(1)
-    if thread is None or thread.loop_watch is None or not isinstance(monitor := thread.lines, _Monitor):
+    if thread is None or thread.loop_watch is None or (monitor := thread.lines) is None:
         return None
     if (state := monitor.state_of(frame)) is not None:
         state.previous_line = frame.f_lineno
@@ -241,7 +219,7 @@ def _on_monitored_jump(code: CodeType, source: int, target: int) -> object:
 
 def _on_monitored_instruction(_code: CodeType, offset: int) -> None:
     thread = here.thread
-    if thread is not None and isinstance(monitor := thread.lines, _Monitor):
+    if thread is not None and (monitor := thread.lines) is not None:
         frame = sys._getframe(1)
         if (state := monitor.state_of(frame)) is not None:
             for point in state.watched.inner.get(offset, ()):
@@ -250,147 +228,11 @@ def _on_monitored_instruction(_code: CodeType, offset: int) -> None:
 
 def _on_monitored_call(_code: CodeType, offset: int, function: object, _argument: object) -> None:
     thread = here.thread
-    if thread is not None and isinstance(monitor := thread.lines, _Monitor) and (state := monitor.state_of(sys._getframe(1))):
+    if thread is not None and (monitor := thread.lines) is not None and (state := monitor.state_of(sys._getframe(1))):
         if type(function) is MethodType:
             function = function.__func__
         is_python = type(function) is FunctionType and classify(function.__code__.co_filename).name
         state.python_call = offset if is_python else -1
-
-
-class _Tracer:
-    """The events of one incarnation, from `sys.settrace`.  `other` is the trace function of a debugger or of coverage."""
-
-    def __init__(self, listener: Listener) -> None:
-        self.listener = listener
-        self.other: Any = None
-        self._attached = self._warned = self.raised = False
-
-    def include(self, frames: Iterable[FrameType]) -> None:
-        """Do nothing, because `attach` finds the frames."""
-
-    def add(self, code: CodeType) -> None:
-        """Do nothing, for the same reason."""
-
-    def restart(self, frames: Iterable[FrameType]) -> None:
-        """Forget the past of the frames, because events may have been missed."""
-        for frame in frames:
-            if isinstance(frame.f_trace, _FrameTracer):
-                frame.f_trace.previous_line = frame.f_trace.python_call = -1
-
-    def attach(self) -> None:
-        """Start tracing the calling thread, including the frames that are already on its stack."""
-        self.other, self._attached = sys.gettrace(), True
-        find = self.listener.watchlist.find
-        frame: FrameType | None = sys._getframe()
-        while frame is not None:
-            is_skipped = frame.f_globals.get("__name__") in _skipped_modules
-            if not is_skipped and (watched := find(frame.f_code)) is not None:
-                if isinstance(frame.f_trace, _FrameTracer):
-                    frame.f_trace.watched, frame.f_trace.tracer = watched, self  # a fault may have changed both
-                else:
-                    frame.f_trace = _FrameTracer(self, watched, frame.f_trace)
-                    frame.f_trace_lines = True  # the other trace function may have turned them off
-                if watched.inner:
-                    frame.f_trace_opcodes = True
-            frame = frame.f_back
-        sys.settrace(self.trace)
-
-    def detach(self) -> None:
-        """Put the other trace function back.  Warn if a debugger has taken over, because lines were then missed."""
-        attached, self._attached = self._attached, False
-        if sys.gettrace() == self.trace or self.raised or watchdog.alarmed:
-            self.raised = False
-            sys.settrace(self.other)
-        elif attached and not self._warned:
-            self._warned = True
-            _write(2, _DISPLACED.encode())
-
-    def close(self) -> None:
-        """Do nothing, because no thread is attached between slices."""
-
-    def trace(self, frame: FrameType, event: str, argument: object) -> Any:
-        """Handle the start of a function, and return its local trace function."""
-        local = None
-        if self.other is not None:
-            local = self.other(frame, event, argument)
-            if sys.gettrace() != self.trace:  # coverage installs itself again at each call
-                self.other = sys.gettrace()
-                sys.settrace(self.trace)
-        module = frame.f_globals.get("__name__")
-        if module in _skipped_modules:
-            return local
-        code = frame.f_code
-        file = classify(code.co_filename)
-        if not file.name:
-            if isinstance(module, str) and module.startswith(_SKIPPED_PACKAGES):
-                _skipped_modules.add(module)
-            return local
-        listener = self.listener
-        if listener.tracks_calls:
-            _note_python_call(frame)
-        if file.module:
-            if listener.counts_packages and here.thread is not None:
-                listener.on_package(here.thread, file)
-            if not listener.watchlist.has_packages:
-                return local
-        watched = listener.watchlist.find(code)
-        if watched is None:
-            return local
-        frame.f_trace_lines = True  # coverage turns them off in the files that it does not measure
-        if watched.inner:
-            frame.f_trace_opcodes = True
-        return _FrameTracer(self, watched, local)
-
-
-def _note_python_call(frame: FrameType) -> None:
-    """Record the start of a function in its caller's state.  Constructors and generators are started by C code, so they do not count."""
-    caller = frame.f_back
-    if caller is not None and isinstance(caller.f_trace, _FrameTracer):
-        code = frame.f_code
-        if not code.co_flags & _RESUMABLE and code.co_name not in ("__init__", "__new__"):
-            caller.f_trace.python_call = caller.f_lasti
-
-
-class _FrameTracer(FrameState):
-    """The local trace function of a watched frame.  `other` gets opcode events only if it has the attribute `wants_opcodes`."""
-
-    __slots__ = ("_delays_lines", "_forwards_opcodes", "_other", "tracer")
-
-    def __init__(self, tracer: _Tracer, watched: WatchedCode, other: Any) -> None:
-        self.watched, self.tracer, self._other = watched, tracer, other
-        self._forwards_opcodes = other is not None and hasattr(other, "wants_opcodes")
-        self._delays_lines = other is not None and is_coverage(other)  # a thread that is preempted before a line may never run it
-        self.previous_line = self.python_call = -1
-
-    def __call__(self, frame: FrameType, event: str, argument: object) -> Any:
-        thread = here.thread
-        is_late = event == "opcode" or (event == "line" and self._delays_lines)
-        if self._other is not None and self.tracer.other is not None and not is_late:
-            self._other = self._other(frame, event, argument) or self._other
-        if thread is None or thread.lines is None:
-            if is_late and (self._forwards_opcodes or event == "line"):
-                self._other(frame, event, argument)
-            return self
-        try:
-            if event == "line":
-                line = frame.f_lineno
-                thread.lines.listener.on_line(thread, frame, self, line)
-                self.previous_line = line
-                if is_late:
-                    self._other(frame, event, argument)
-                if self.watched.inner and not self._forwards_opcodes:
-                    frame.f_trace_opcodes = line in self.watched.inner_lines
-            elif event == "opcode":
-                for point in self.watched.inner.get(frame.f_lasti, ()):
-                    thread.lines.listener.on_inner_point(thread, frame, self, point)
-                if self._forwards_opcodes:  # after the preemption, because the instruction runs after it
-                    self._other(frame, event, argument)
-        except BaseException:
-            self.tracer.raised = True  # Python now removes the trace function
-            if self._delays_lines:
-                frame.f_trace = ResumeTracing(frame, self._other)  # type: ignore[assignment]  # it is never called
-            raise
-        return self
 
 
 def enter_with_events(thread: SimThread) -> None:
@@ -410,18 +252,10 @@ def enter_with_events(thread: SimThread) -> None:
         sys.settrace(debugger)
 
 
-def call_as_program(frame: FrameType, function: Callable[..., None], *arguments: object) -> None:
-    """Call a function from the callback for an event of `frame`."""
-    write_back_locals(frame)  # later, it would undo other threads' stores to cells
+def call_as_program(function: Callable[..., None], *arguments: object) -> None:
+    """Call a function from the callback for an event."""
     # Python sends no events while a callback runs, and the simulator would take all code for a debugger's.
     sys.call_tracing(function, arguments)
 
 
-_write = os.write
-"""The real function, which bypasses the host's output and therefore the digest."""
-
-if sys.version_info >= (3, 12):
-    LineEvents = _Monitor
-    on_new_project(_monitoring.restart_events)  # the functions of a former library may have been disabled
-else:
-    LineEvents = _Tracer
+on_new_project(monitoring.restart_events)  # the functions of a former library may have been disabled

@@ -30,8 +30,8 @@ __all__ = ["TaskCollector"]
 _FIRST_INTERVAL, _LAST_INTERVAL = 0.25, 4.0
 """The virtual seconds between two searches.  The interval doubles, so that long runs stay cheap."""
 _MAX_OBJECTS = 200
-_FUTURE_REFERENCES = 2 if sys.version_info >= (3, 14) else 1
-"""How often a future refers to the task that awaits it: in a callback, and from Python 3.14 on in its call graph."""
+_FUTURE_REFERENCES = 2
+"""How often a future refers to the task that awaits it: in a callback, and in its call graph."""
 _SHARED = (type, ModuleType, FunctionType, asyncio.AbstractEventLoop)
 """The kinds of objects that lead to most of the heap."""
 
@@ -76,11 +76,10 @@ def _may_be_lost(task: Any, timed: set[int]) -> bool:
 def _release(task: Any) -> None:
     """Remove the last references to a task, so that Python finalizes it and closes its coroutine."""
     future = task._fut_waiter
-    for callback, _context in getattr(future, "_callbacks", None) or ():
+    for callback, _context in future._callbacks:
         if getattr(callback, "__self__", None) is task:
             future.remove_done_callback(callback)
-            if sys.version_info >= (3, 14):
-                asyncio.future_discard_from_awaited_by(future, task)
+    asyncio.future_discard_from_awaited_by(future, task)
 
 
 def _is_lost(objects: list[Any]) -> bool:

@@ -46,7 +46,7 @@ if TYPE_CHECKING:
 
 __all__ = ["HAS_GIL", "Preemptor", "list_held_locks"]
 
-HAS_GIL: bool = getattr(sys, "_is_gil_enabled", lambda: True)()
+HAS_GIL: bool = sys._is_gil_enabled()
 
 _CLIENT_SHARE, _INNER_SHARE, _CENSUS_SHARE = 0.3, 0.5, 0.25
 """The shares of runs in which the noise preempts operations, preempts inside one function's lines, and counts packages."""
@@ -134,10 +134,7 @@ class Preemptor:
         if thread is None or self._lines is None:
             return
         self._uncontended = None
-        was_watched = thread.lines is not None
         self._watch(thread, self._lines)
-        if not was_watched and thread is here.thread:
-            self._lines.attach()
 
     @property
     def has_suspended_threads(self) -> bool:
@@ -192,7 +189,7 @@ class Preemptor:
         place = Place(file.name, line)
         if self._collector is not None and (collection := self._visit_for_collection(thread, place)) is not None:
             points = find_switch_points(frame.f_code)
-            if line in points.allocating or points.state_at_line(frame.f_lasti, state.previous_line).allows_switch(state.python_call):
+            if points.state_at_line(frame.f_lasti, state.previous_line).allows_switch(state.python_call):
                 self._collect(thread, frame, file, collection)
         if self._is_alone:
             return
@@ -300,7 +297,7 @@ class Preemptor:
         if observer is not None:
             observer.on_collection(thread, frame, decision)
         with _ending_safely(file):
-            call_as_program(frame, collector.collect, thread)
+            call_as_program(collector.collect, thread)
 
     # -- suspending -------------------------------------------------------------------------------
 
@@ -328,7 +325,7 @@ class Preemptor:
             if not decision.seconds:
                 deadline = self._take_turn(thread)
         with _ending_safely(file):
-            self._suspend(thread, frame, deadline)
+            self._suspend(thread, deadline)
 
     def _take_turn(self, thread: SimThread) -> float:
         """Return the end of a shortest preemption.  Such preemptions end one at a time, in the order in which they began."""
@@ -341,12 +338,12 @@ class Preemptor:
         engine = thread.engine
         if (self._deadlines or engine.runnable) and not engine.halted and can_suspend(frame):
             earliest = min(self._deadlines.values(), default=engine.now())
-            self._suspend(thread, frame, thread.deadline_after(earliest - engine.now() + _TURN))
+            self._suspend(thread, thread.deadline_after(earliest - engine.now() + _TURN))
 
-    def _suspend(self, thread: SimThread, frame: FrameType, deadline: float) -> None:
+    def _suspend(self, thread: SimThread, deadline: float) -> None:
         self._deadlines[thread.number] = deadline
         try:
-            call_as_program(frame, _wait_until, thread, deadline)
+            call_as_program(_wait_until, thread, deadline)
         finally:
             self._deadlines.pop(thread.number, None)  # a signal handler may have been preempted meanwhile
 

@@ -104,8 +104,6 @@ def _describe_future(wait: Wait, future: Any, owners: FutureOwners) -> None:
         variables = wait.frames[-1].f_locals
         find = owners.find_all if variables["return_when"] == asyncio.ALL_COMPLETED else owners.find_any
         found = find(variables["fs"])
-    elif (module, function) == ("asyncio.tasks", "wait_for"):
-        found = owners.find(wait.frames[-1].f_locals["fut"] if _has_own_task(wait.frames[-1]) else future)
     else:
         found = owners.find(future)
     found.apply_to(wait)
@@ -118,11 +116,6 @@ def _describe_future(wait: Wait, future: Any, owners: FutureOwners) -> None:
         wait.goal, wait.resource = _ASYNCIO_FUTURE, future
 
 
-def _has_own_task(frame: FrameType) -> bool:
-    """Return True for a frame of `wait_for` that runs its argument in another task, as on Python 3.11."""
-    return identify_frame(frame) == ("asyncio.tasks", "wait_for") and "waiter" in frame.f_locals
-
-
 def _list_timed(waits: Mapping[Any, Wait]) -> list[Any]:
     """Return the tasks that a pending timer will cancel or wake, and the tasks that their cancellation reaches."""
     by_future = {id(task._fut_waiter): task for task in waits if task._fut_waiter is not None}
@@ -133,7 +126,6 @@ def _list_timed(waits: Mapping[Any, Wait]) -> list[Any]:
             owner = getattr(timer._callback, "__self__", None)  # a task, a future, an `asyncio.Timeout`, or a cancel scope of anyio
             cancelled += [owner, getattr(owner, "_task", None), getattr(owner, "_host_task", None)]
             woken += [by_future[id(each)] for each in (owner, *(timer._args or ())) if id(each) in by_future]
-    cancelled += [task for task in woken if any(map(_has_own_task, waits[task].frames[-1:]))]
     found = {task: None for task in cancelled if hasattr(task, "get_coro") and task in waits}
     reached = list(found)
     for task in reached:  # the list grows

@@ -121,8 +121,6 @@ class SimThread:
         try:
             call, self.call = self.call, None
             assert call is not None
-            if self.lines is not None:
-                self.lines.attach()
             call()
         except SystemExit as error:
             if self is self.engine.main:
@@ -131,8 +129,6 @@ class SimThread:
             self.engine.exit(error)
         finally:
             call = None
-            if self.lines is not None:
-                self.lines.detach()
             self.done, here.thread = True, None
 
     def renumber(self) -> None:
@@ -165,11 +161,7 @@ class SimThread:
         """
         assert self.carrier is not None
         if not self.unwinds or self.unwinds > _MAX_UNWINDS:
-            if self.lines is not None:
-                self.lines.detach()
             self.carrier.leave()
-            if self.lines is not None:
-                self.lines.attach()
         if self.unwinds:
             self.unwinds += 1
             raise EndedError

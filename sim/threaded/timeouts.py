@@ -11,7 +11,7 @@ _acquire = LockType.acquire
 
 
 def check_timeout(timeout: Any, blocking: Any = True) -> float:
-    """Return a timeout as a float, or raise the error of `Lock.acquire(blocking, timeout)`.  Python 3.15 accepts any real number."""
+    """Return a timeout as a float, or raise the error of `Lock.acquire(blocking, timeout)`."""
     if blocking is True and type(timeout) in (float, int) and 0 <= timeout < TIMEOUT_MAX:
         return float(timeout)
     _acquire(allocate_lock(), blocking, timeout)

@@ -31,7 +31,7 @@ class Variables:
         """Return True if both copies have the same objects and sizes."""
         if len(self._values) != len(other._values) or self._sizes != other._sizes:
             return False
-        return all(map(is_, self._values, other._values))
+        return all(map(is_, self._values, other._values, strict=False))
 
 
 def read_stack() -> Variables:

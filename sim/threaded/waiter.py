@@ -24,7 +24,7 @@ class RequestTimeoutError(TimeoutError, trio.TooSlowError):
 
 
 class _Done:
-    def __await__(self) -> Generator[None, None, None]:
+    def __await__(self) -> Generator[None]:
         yield from ()
 
 

@@ -21,14 +21,12 @@ class WatchedCode:
 
     Attributes:
         inner: The points inside lines that cause events too, by bytecode offset.
-        inner_lines: The lines in which those events occur.
         may_preempt_inside_lines: Whether the `threads` noise preempts at those points.
     """
 
     code: CodeType
     file: CodeFile
     inner: dict[int, list[InnerPoint]]
-    inner_lines: frozenset[int]
     may_preempt_inside_lines: bool
 
 
@@ -80,7 +78,7 @@ class Watchlist:
         """Watch the lines of a function, but give it no name for preemptions.  Return False if it was watched already."""
         if self.find(code) is not None:
             return False
-        self._found[id(code)] = WatchedCode(code, CodeFile(), {}, frozenset(), may_preempt_inside_lines=False)
+        self._found[id(code)] = WatchedCode(code, CodeFile(), {}, may_preempt_inside_lines=False)
         return True
 
     def _classify(self, filename: str) -> CodeFile:
@@ -111,5 +109,4 @@ class Watchlist:
                 kept = [point for point in points if (has_noise and point.has_noise) or (point.line, point.call, point.store) in wanted]
                 if kept:
                     inner[offset] = kept
-        inner_lines = frozenset(point.event_line for points in inner.values() for point in points)
-        return WatchedCode(code, file, inner, inner_lines, has_noise)
+        return WatchedCode(code, file, inner, has_noise)

@@ -105,7 +105,7 @@ class TrioEngine:
         self.halted = False
         self.started = False
         self._idle_at = inf
-        generator: Generator[float, object, None] = unrolled_run(  # type: ignore[assignment]
+        generator: Generator[float, object] = unrolled_run(  # type: ignore[assignment]
             self._runner, call.main, call.args, host_uses_signal_set_wakeup_fd=True
         )
         self._generator = generator

@@ -22,8 +22,8 @@ from ..engines.deadlines import Deadline
 
 __all__ = ["DEADLINE_REASON", "OrderedDeadlines", "Timer", "get_deadlines"]
 
-DEADLINE_REASON = _run.CancelReason(source="deadline") if hasattr(_run, "CancelReason") else None
-"""The reason that trio gives an expired scope.  Before trio 0.31, cancellations have no reasons."""
+DEADLINE_REASON = _run.CancelReason(source="deadline")
+"""The reason that trio gives an expired scope."""
 
 
 class Timer:
@@ -123,9 +123,6 @@ class OrderedDeadlines(Deadlines):
 
     def _cancel_scope(self, scope: trio.CancelScope) -> None:
         """Cancel an open scope whose deadline has passed, as `CancelScope._cancel` does."""
-        if DEADLINE_REASON is None:
-            scope.cancel()
-            return
         if scope._cancel_reason is None:
             scope._cancel_reason = DEADLINE_REASON
         scope._cancel_called = True

@@ -52,7 +52,7 @@ class SleepTimer(Timer):
         self._task: Task | None = GLOBAL_RUN_CONTEXT.task
         get_deadlines(self._runner).set(self, deadline)
 
-    def __await__(self) -> Generator[object, Any, None]:
+    def __await__(self) -> Generator[object, Any]:
         given = yield WaitTaskRescheduled(self._leave)
         if given is not _WOKEN:
             given.unwrap()  # raises, if the task was cancelled
@@ -200,10 +200,7 @@ class TimeLimit(Timer):
     def ring(self) -> None:
         """Cancel the current operation."""
         assert self._scope is not None
-        if DEADLINE_REASON is None:
-            self._scope.cancel()
-        else:
-            self._scope._cancel(DEADLINE_REASON)
+        self._scope._cancel(DEADLINE_REASON)
 
 
 PATCHES = (Patch(_timeouts, "sleep_until", sleep_until, for_hosts_with_real), Patch(trio, "sleep_until", sleep_until, for_hosts_with_real))

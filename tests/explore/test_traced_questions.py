@@ -159,7 +159,7 @@ def test_an_except_that_did_not_match_differs_from_one_that_raised_again_or_ende
         for _ in range(3):
             try:
                 parse()
-            except (OSError, ValueError):
+            except OSError, ValueError:
                 continue
 
     ask = prepare_function(retry)

@@ -52,7 +52,6 @@ def test_a_real_file_is_copied_to_the_disk():
 
 
 @in_host
-@pytest.mark.skipif(sys.version_info < (3, 14), reason="needs Path.copy")
 def test_a_path_is_copied():
     Path("first").write_text("content")
     assert Path("first").copy("second", preserve_metadata=True).read_text() == "content"

@@ -82,9 +82,9 @@ def test_the_groups_together_have_every_part_once(run, nightly):
     assert list_runs(run(*groups, NIGHTLY=nightly)) == sorted(run("--list", NIGHTLY=nightly).stdout.split())
 
 
-def test_the_night_adds_the_other_pythons_the_sanitizers_and_the_mistakes(run):
+def test_the_night_adds_the_tests_of_trio_the_sanitizers_and_the_mistakes(run):
     added = set(run("--list", NIGHTLY="1").stdout.split()) - set(run("--list").stdout.split())
-    assert {"python-3.12", "sanitizers", "mistakes"} <= added
+    assert {"trio", "sanitizers", "mistakes"} <= added
 
 
 def test_the_ordinary_user_is_not_root_and_can_write_at_home():

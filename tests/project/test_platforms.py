@@ -14,7 +14,7 @@ pytest.importorskip("mypy")
 from project_files import ROOT
 from typeshed_names import list_missing_names
 
-from killpoint.sim.base.platform import NEWEST_PYTHON, OLDEST_PYTHON
+from killpoint.sim.base.platform import PYTHON
 
 SYSTEM_MODULES = "errno fcntl mmap os posix resource select selectors signal socket _socket termios time"
 
@@ -240,7 +240,7 @@ def test_on_windows_recorded_histories_are_checked(run_on, line, code):
 def test_an_unknown_python_is_refused_in_one_sentence(run_on, python):
     done = run_on(UNKNOWN_PYTHONS[python], "killpoint explore civictrust")
     assert (done.returncode, done.stderr.count("\n")) == (3, 1), done.stderr
-    assert f"needs CPython 3.11 to 3.{NEWEST_PYTHON[1]} (64-bit, with the GIL), and this is {python}:" in done.stderr
+    assert f"needs CPython 3.{PYTHON[1]} (64-bit, with the GIL), and this is {python}:" in done.stderr
 
 
 @pytest.mark.medium
@@ -259,7 +259,7 @@ def test_on_an_unknown_python_every_module_that_uses_interpreter_internals_refus
     assert done.returncode == 0, done.stderr
 
 
-def test_the_accepted_pythons_are_those_that_the_package_claims():
+def test_the_accepted_python_is_the_one_that_the_package_claims():
     project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
     claimed = [each.rpartition(" ")[2] for each in project["classifiers"] if "Python :: 3." in each]
-    assert claimed == [f"3.{minor}" for minor in range(OLDEST_PYTHON[1], NEWEST_PYTHON[1] + 1)]
+    assert claimed == [f"3.{PYTHON[1]}"] == (ROOT / ".python-version").read_text().split()

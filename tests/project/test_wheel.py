@@ -58,7 +58,7 @@ def test_the_wheel_is_described(distribution: Path) -> None:
         described = message_from_string(archive.read(description).decode())
         assert described["Name"] == "killpoint"
         assert described["Version"] == killpoint.__version__
-        assert described["Requires-Python"] == ">=3.11"
+        assert described["Requires-Python"] == ">=3.15"
         assert described["License-Expression"] == "Apache-2.0"
         assert any(name.endswith("licenses/LICENSE") for name in archive.namelist())
 

@@ -140,7 +140,7 @@ def assert_first_that_cannot_be_placed(
     assert not brute_force(specification, part, len(earlier) + 1)
 
 
-def assert_linearization(specification: Specification, order: "list[Operation] | tuple[Operation, ...]") -> None:
+def assert_linearization(specification: Specification, order: list[Operation] | tuple[Operation, ...]) -> None:
     """The order is legal, respects real time, and names no operation twice."""
     state: State = specification.initial
     for position, one in enumerate(order):

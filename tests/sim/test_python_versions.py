@@ -15,9 +15,6 @@ from killpoint.explore.inspection.reloading import find_reloaded
 from killpoint.sim.cpython.switch_points import find_switch_points
 from killpoint.testing.machines.standard.overrides import only_watches
 
-needs_315 = pytest.mark.skipif(sys.version_info < (3, 15), reason="needs Python 3.15")
-
-
 FIRST_USES_OF_HYPOTHESIS = {
     "machine": """
 class Waiting(ClusterMachine):
@@ -114,7 +111,6 @@ def test_a_host_clears_only_its_own_environment(write, monkeypatch, is_app):
     assert os.environ["KEPT"] == "yes"
 
 
-@needs_315
 @pytest.mark.parametrize(
     ("header", "items"),
     [
@@ -137,7 +133,6 @@ def test_each_start_of_an_app_has_its_own_lazy_modules(write, header, items):
     assert play({"a": app(script), "b": app(script)}, restart_at=1) == {"a": ["[1]", "[1]"], "b": ["[1]"]}
 
 
-@needs_315
 @pytest.mark.parametrize("other", ["import shop.deep", "import shop.deep.cart"])
 def test_a_lazy_submodule_survives_the_imports_of_another_host(write, other):
     write("shop/__init__.py", "")
@@ -148,7 +143,6 @@ def test_a_lazy_submodule_survives_the_imports_of_another_host(write, other):
     assert play({"a": app(waits), "b": app(repeats)}) == {"a": ["[]"], "b": []}
 
 
-@needs_315
 @pytest.mark.parametrize("source", ["lazy import core", "lazy from core import items", "__lazy_modules__ = ['core']\nimport core"])
 def test_a_package_that_lazily_imports_a_stateful_one_is_reloaded_too(write, source):
     write("site-packages/core.py", "items = []")
@@ -157,7 +151,6 @@ def test_a_package_that_lazily_imports_a_stateful_one_is_reloaded_too(write, sou
     assert find_reloaded(type("Apps", (Scenario,), {"hosts": {"a": app(script)}, "clients": 1})) == ("core", "plugin")
 
 
-@needs_315
 @pytest.mark.parametrize(
     ("header", "statement", "names"),
     [
@@ -173,21 +166,18 @@ def test_state_behind_a_lazy_import_is_named_but_the_import_is_not(write, header
     assert find_shared_state(write, header, statement) == names
 
 
-@needs_315
 def test_the_mode_of_lazy_imports_does_not_outlive_the_run():
     assert play({"a": lambda host: sys.set_lazy_imports("all")}) == {"a": []}
     assert sys.get_lazy_imports() == "normal"
 
 
-@needs_315
 def test_state_inside_a_frozendict_is_named(write):
     assert find_shared_state(write, "TABLES = frozendict(users=[])", "TABLES['users'].append(1)") == ("system.TABLES",)
 
 
-@needs_315
 def test_a_report_shows_a_frozendict_like_a_dict():
     copier = Copier(Layouts())
-    assert copier.copy(frozendict(a=[1])) == copier.copy({"a": [1]})  # noqa: F821
+    assert copier.copy(frozendict(a=[1])) == copier.copy({"a": [1]})
 
 
 @pytest.mark.skipif(not hasattr(os, "statx"), reason="needs os.statx")

@@ -58,7 +58,7 @@ class MutableStruct(msgspec.Struct):
 
 @dataclasses.dataclass(frozen=True)
 class OddlyAnnotated:
-    value: "sys.NoSuchThing"
+    value: sys.NoSuchThing
 
 
 GOOD = [

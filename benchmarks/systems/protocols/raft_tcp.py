@@ -42,7 +42,7 @@ class Connection:
                     self.reader, self.writer = await asyncio.open_connection(self.server, PORT)
                 self.writer.write(_encode(request))
                 return msgspec.json.decode(await self.reader.readuntil(b"\n"))
-        except (OSError, asyncio.IncompleteReadError):
+        except OSError, asyncio.IncompleteReadError:
             self.close()
             return None
 

@@ -40,7 +40,7 @@ def gateway(host, *, half_open):
         try:
             async with asyncio.timeout(0.5), aiohttp.request(request.method, "http://store:8000/likes") as response:
                 likes = await response.json()
-        except (aiohttp.ClientError, TimeoutError):
+        except aiohttp.ClientError, TimeoutError:
             failures += 1
             retry_at = time.monotonic() + COOLDOWN_SECONDS
             raise web.HTTPBadGateway from None

@@ -10,18 +10,14 @@ A search with a count defers only suspected schedules (`suspicions.py`), and lat
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import TypeVar
 
 from ...report.formatting import format_count
 from ..support.time_limits import TimeLimit
 
 __all__ = ["describe_deferred", "run_deferred"]
 
-_Task = TypeVar("_Task")
-_Failure = TypeVar("_Failure")
 
-
-def run_deferred(tasks: Iterable[_Task], limit: TimeLimit, run: Callable[[_Task], _Failure | None]) -> _Failure | None:
+def run_deferred[Task, Failure](tasks: Iterable[Task], limit: TimeLimit, run: Callable[[Task], Failure | None]) -> Failure | None:
     """Call `run` for the first task, and for further ones until the limit is reached.  Return the first failure."""
     for task in tuple(tasks):  # `run` may remove its task
         failure = run(task)

@@ -7,7 +7,6 @@ number of jobs.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Generic, TypeVar
 
 from ...report.campaigns.stats import Tally
 from ...report.formatting import format_count
@@ -22,11 +21,8 @@ from .suspicions import Suspicions
 
 __all__ = ["SearchState"]
 
-_Task = TypeVar("_Task")
-_Failure = TypeVar("_Failure")
 
-
-class SearchState(Generic[_Task]):
+class SearchState[Task]:
     """The results of one search so far.
 
     Args:
@@ -51,7 +47,7 @@ class SearchState(Generic[_Task]):
         self._keeps_runs = keeps_runs
         self.tally = tally
         self.novelty = Novelty()
-        self.deferred: dict[int, _Task] = {}
+        self.deferred: dict[int, Task] = {}
         self.unfinished: set[int] = set()
 
     @property
@@ -94,7 +90,7 @@ class SearchState(Generic[_Task]):
         """Return the deferred numbers in the order of their last turn."""
         return self.suspicions.sort(self.deferred)
 
-    def give_last_turns(self, seconds: float, run: Callable[[int], _Failure | None]) -> _Failure | None:
+    def give_last_turns[Failure](self, seconds: float, run: Callable[[int], Failure | None]) -> Failure | None:
         """Call `run` for the first deferred number, and for further ones for a second period of `seconds`.  Return the first failure."""
         shortener = self.suspicions.shortener
         shortener.limit = shortener.limit.start_another(seconds)

@@ -159,7 +159,7 @@ def is_script(path: str | Path, functions: tuple[str, str] = FUNCTIONS) -> bool:
 def _find_functions(path: Path) -> set[str]:
     try:
         tree = ast.parse(path.read_bytes())
-    except (OSError, SyntaxError, ValueError):
+    except OSError, SyntaxError, ValueError:
         return set()
     return {node.name for node in tree.body if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)}
 

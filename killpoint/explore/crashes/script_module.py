@@ -43,8 +43,8 @@ class ScriptModule:
         put_first(*self.folders)
         module = sys.modules[self._name] = ModuleType(self._name)
         module.__file__, module.__package__ = str(self.file), self.package or None
-        # Since Python 3.15, formatting a traceback warns about a module without a loader.
-        module.__loader__ = loader = SourceFileLoader(self.full_name, str(self.file))
+        # Formatting a traceback warns about a module without a loader.
+        vars(module)["__loader__"] = loader = SourceFileLoader(self.full_name, str(self.file))
         module.__spec__ = ModuleSpec(self.full_name, loader, origin=str(self.file))
         exec(self._code, vars(module))  # noqa: S102  # the user asked to run this script
         return module

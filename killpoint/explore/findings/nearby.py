@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from itertools import islice, pairwise, zip_longest
-from typing import TypeAlias
 
 from msgspec.structs import replace
 
@@ -29,7 +28,7 @@ _SHIFTS = (0.001, -0.001, 0.002, -0.002, 0.0005, -0.0005, 0.003, 0.005, -0.005, 
 _GAPS = 16
 """The number of gaps between events that a timed fault is moved to."""
 
-_Candidates: TypeAlias = Iterator[tuple[str, Schedule]]
+type _Candidates = Iterator[tuple[str, Schedule]]
 
 
 def list_nearby(record: Record, scenario: type[Scenario]) -> _Candidates:

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from functools import cached_property
 from pathlib import Path
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from ...properties.verdict import Status
 from ...report.doubts import make_stale_doubt
@@ -45,7 +45,7 @@ class NearbyResult(NamedTuple):
     failing: Record | None = None
 
 
-NearbySearch: TypeAlias = Callable[[Record, type[Scenario]], NearbyResult]
+type NearbySearch = Callable[[Record, type[Scenario]], NearbyResult]
 
 
 class Judgement(NamedTuple):

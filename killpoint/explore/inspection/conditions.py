@@ -110,7 +110,7 @@ def _find_literals(code: CodeType) -> Iterator[str]:
         # The `if` makes an indented method parse as it is.
         source = inspect.getsource(code)
         tree = ast.parse(f"if True:\n{source}" if source[0].isspace() else source)
-    except (OSError, SyntaxError):
+    except OSError, SyntaxError:
         return
     for node in ast.walk(tree):
         match node:

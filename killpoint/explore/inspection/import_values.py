@@ -148,7 +148,7 @@ def _locate(name: str, files: dict[str, str]) -> tuple[str, int]:
     file = files.get(module, "")
     try:
         tree = ast.parse(Path(file).read_bytes())
-    except (OSError, SyntaxError, ValueError):
+    except OSError, SyntaxError, ValueError:
         return file, 0
     return file, _find_line(tree, name.removeprefix(f"{module}.").split("."))
 

@@ -205,7 +205,7 @@ def _close_loop(loop: Any) -> None:
     loop.close()
 
 
-def _finish_generator(generator: Generator[object, None, None], name: str) -> None:
+def _finish_generator(generator: Generator[object], name: str) -> None:
     for _ in generator:
         raise RuntimeError(f"the fixture {name!r} yields more than once")
 

@@ -92,7 +92,7 @@ class _MachineLoader(_Loader):
         self.source: Any = None
 
     @pytest.hookimpl(wrapper=True)
-    def pytest_runtest_call(self, item: pytest.Item) -> Generator[None, None, None]:  # type: ignore[override]
+    def pytest_runtest_call(self, item: pytest.Item) -> Generator[None]:  # type: ignore[override]
         """Run the test up to its machine."""
         self.problem = f"{item.name} runs no machine {self._name}"
         with use(replace(current(), take_machine=self._take)):

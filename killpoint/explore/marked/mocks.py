@@ -18,7 +18,6 @@ from typing import Any
 import trio
 
 from ...sim.base.frames import await_chain
-from ...sim.base.trio_versions import in_trio_task
 from ...sim.engines import locate_caller
 from ...sim.interpose import current as running
 from ...sim.threaded import is_main_task
@@ -72,7 +71,7 @@ async def _suspend(checkpoint: Callable[[], Awaitable[None]]) -> None:
         if _is_main_task_yielding(loop):
             return
         checkpoint = _skip_turn
-    elif not in_trio_task():
+    elif not trio.lowlevel.in_trio_task():
         return
     delays, where = machine.delays, locate_caller(sys._getframe())
     for _ in range(_MOST_TURNS):
@@ -82,7 +81,7 @@ async def _suspend(checkpoint: Callable[[], Awaitable[None]]) -> None:
 
 
 @types.coroutine
-def _skip_turn() -> Generator[None, None, None]:
+def _skip_turn() -> Generator[None]:
     """Do what `asyncio.sleep(0)` does.  Tests often replace that function with a mock."""
     yield
 

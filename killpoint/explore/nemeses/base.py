@@ -13,7 +13,7 @@ import heapq
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import islice
-from typing import Any, TypeAlias
+from typing import Any
 
 from ...sim.base.frames import defined_at
 from ...sim.base.user_errors import AuthorError, describe_user_error, format_location
@@ -43,7 +43,7 @@ __all__ = [
 
 MAIN, BACKGROUND, REWRITE = "main", "background", "rewrite"
 
-Draw: TypeAlias = Callable[..., Iterable[Action] | None]
+type Draw = Callable[..., Iterable[Action] | None]
 
 
 class NemesisError(AuthorError):
@@ -90,7 +90,7 @@ class Nemesis:
         return found
 
 
-NemesisLike: TypeAlias = Nemesis | Draw
+type NemesisLike = Nemesis | Draw
 """A `Nemesis`, or a plain function or generator function of a `Context`."""
 
 

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from random import Random
-from typing import TypeAlias
 
 from ...sim.fault import Cast, Draw, Fault, draw_from_mix, vary_fault
 from ...sim.faults import Partition
 
 __all__ = ["Kind", "aim", "cut_from_peers", "tags_of", "with_tag"]
 
-Kind: TypeAlias = tuple[str, Draw]
+type Kind = tuple[str, Draw]
 """An entry of a `FaultMix`: a name and the function that draws such a fault."""
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from random import Random
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from ...sim.schedule import Inject
 
@@ -20,7 +20,7 @@ class Intent(NamedTuple):
     subject: int = 0
 
 
-Plan: TypeAlias = list[Inject | Intent]
+type Plan = list[Inject | Intent]
 
 
 def draw_intents(at: float, clients: Sequence[str], count: int, random: Random, *, changing: bool) -> list[Intent]:

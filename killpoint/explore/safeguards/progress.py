@@ -72,7 +72,7 @@ class Progress(msgspec.Struct):
             raise ResultsError(f"{path} cannot be read: {error.strerror}; name another file") from None
         except MemoryError:
             raise ResultsError(f"{path} does not fit into memory: name another file") from None
-        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+        except msgspec.DecodeError, UnicodeDecodeError, RecursionError:
             raise ResultsError(f"{path} holds no results of `killpoint safeguards`: name another file") from None
         if stored.format != _FORMAT:
             raise ResultsError(f"{path} has the format {clean(stored.format, 60)}, but this Killpoint writes {_FORMAT}: name another file")

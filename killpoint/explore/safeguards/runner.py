@@ -29,7 +29,7 @@ class Ending:
     loaded: Batch | None = None
 
 
-Task = Generator[Job, Ending, None]
+Task = Generator[Job, Ending]
 
 
 @dataclass

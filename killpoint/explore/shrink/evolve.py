@@ -16,7 +16,6 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from random import Random
-from typing import TypeAlias
 
 from ...sim.noise import keyed_integer
 from ...sim.record import Record
@@ -46,7 +45,7 @@ SECOND = 0.5
 FEW = 3
 """The load up to which a new schedule is hardly ever reduced to a smaller one."""
 
-_Source: TypeAlias = Callable[[Record, type[Scenario], Sequence[InjectionPoint], Random], Schedule]
+type _Source = Callable[[Record, type[Scenario], Sequence[InjectionPoint], Random], Schedule]
 
 
 @dataclass

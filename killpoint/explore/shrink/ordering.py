@@ -11,7 +11,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from math import ceil
-from typing import TypeAlias
 
 import msgspec
 
@@ -27,7 +26,7 @@ from .simplify import list_keys
 
 __all__ = ["DIGITS", "DRAWN", "LONG", "READABLE", "SHORT", "Size", "has_noise", "is_smaller", "load", "size"]
 
-Size: TypeAlias = tuple[float, ...]
+type Size = tuple[float, ...]
 
 READABLE = 6
 """The number of actions up to which a counterexample counts as readable.  The shrinker tries harder above it."""

@@ -19,7 +19,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import closing, suppress
 from hashlib import blake2b
-from typing import TypeAlias, TypeVar
 
 from msgspec.structs import replace
 
@@ -48,9 +47,7 @@ SLOW, SLOW_RUNS = ("crash:NeverYields", "crash:Flood"), 2
 _LONG_CALM = 10.0
 """The virtual seconds above which a recovery phase is long.  A short one is worth its cost, because its reads can replace actions."""
 
-Pass: TypeAlias = Callable[["CandidateRunner"], None]
-
-_Item = TypeVar("_Item")
+type Pass = Callable[["CandidateRunner"], None]
 
 
 class BudgetSpent(Exception):  # noqa: N818
@@ -319,7 +316,7 @@ class CandidateRunner:
             raise _AllowanceSpent
         self.runs += 1
 
-    def delete(self, items: Sequence[_Item], apply: Callable[[tuple[_Item, ...]], Schedule], smallest_chunk: int = 1) -> None:
+    def delete[Item](self, items: Sequence[Item], apply: Callable[[tuple[Item, ...]], Schedule], smallest_chunk: int = 1) -> None:
         """Apply delta debugging: delete chunks of `items` while the failure remains, halving the chunk size each time."""
         kept = tuple(items)
         chunk = len(kept)

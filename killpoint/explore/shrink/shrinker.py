@@ -142,7 +142,7 @@ class Shrinker(CandidateRunner):
                     self._run_rounds()
                 self._shrink_arguments()
                 self._drop_choice_keys()
-            except (BudgetSpent, RunAbandoned):
+            except BudgetSpent, RunAbandoned:
                 with suppress(RunAbandoned), spare_runs():
                     self._confirm()
                 return self._result(finished=False)

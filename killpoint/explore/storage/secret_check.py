@@ -15,7 +15,7 @@ from copy import copy
 from decimal import Decimal
 from functools import cache
 from pathlib import PurePath
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 from uuid import UUID
 
 import msgspec
@@ -32,8 +32,6 @@ from ...sim.record import Record
 from ...sim.schedule import Drawn, Schedule, is_rule_action
 
 __all__ = ["SecretError", "find_needed_secret", "find_secret", "mask_results", "refuse_secrets", "strip_secrets"]
-
-_Results = TypeVar("_Results")
 
 
 class SecretError(ValueError):
@@ -76,10 +74,10 @@ def refuse_secrets(record: Record) -> None:
         raise SecretError(f"its schedule holds {secret}")
 
 
-def mask_results(results: _Results) -> _Results:
+def mask_results[Results](results: Results) -> Results:
     """Copy nested structs and containers with their text masked.  A field named `schedule` has had its own check, and must replay."""
     note_settings(os.environ)
-    return cast("_Results", _map_strings(results, cache(_mask_result)))
+    return cast("Results", _map_strings(results, cache(_mask_result)))
 
 
 def _find_secret(value: object) -> str:

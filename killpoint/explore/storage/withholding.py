@@ -128,7 +128,7 @@ def _cut_out_variables(value: Value) -> SecretSource | None:
 def _has_other_secret(name: str, source: SecretSource) -> bool:
     try:
         rest = Decoder(stand_ins=True).decode(json.loads("".join(source.template[::2])))
-    except (ValueError, RestoreError):
+    except ValueError, RestoreError:
         return True
     return bool(find_secret({name: rest}))
 

@@ -36,5 +36,5 @@ def read_hash_seed(path: Path) -> int | None:
         if not path.is_file() or path.stat().st_size > _MAX_BYTES:  # opening a pipe would block
             return None
         return parse_hash_seed(json.loads(path.read_bytes())["made_by"])
-    except (OSError, ValueError, LookupError, TypeError, AttributeError, RecursionError):
+    except OSError, ValueError, LookupError, TypeError, AttributeError, RecursionError:
         return None

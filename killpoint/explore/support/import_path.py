@@ -84,7 +84,7 @@ def restore_import_path(path: Path) -> None:
         folders = load_record(notes.get(_LOCAL_NOTE, ""), list[str]) or notes[_NOTE].split(os.pathsep)
         root = _find_root(document["scenario"].partition(":")[0], folders, path)
         add_folders(root / folder for folder in folders)
-    except (OSError, ValueError, LookupError, TypeError, AttributeError, RecursionError):
+    except OSError, ValueError, LookupError, TypeError, AttributeError, RecursionError:
         return
 
 

@@ -14,7 +14,6 @@ import re
 import secrets
 from contextlib import suppress
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 
@@ -27,7 +26,6 @@ _FOLDER = "records-1"
 """The folder in the cache.  Its number is the version of the format."""
 _KEY_BYTES = 32
 _NAME = re.compile(r"[0-9a-f]{32}")
-_Kind = TypeVar("_Kind")
 
 
 def store_record(record: object) -> str:
@@ -39,12 +37,12 @@ def store_record(record: object) -> str:
         path = folder / name
         if not path.is_file() or path.read_bytes() != content:
             write_atomically(path, [content])
-    except (OSError, BuildError):
+    except OSError, BuildError:
         return ""
     return name
 
 
-def load_record(name: str, kind: type[_Kind]) -> _Kind | None:
+def load_record[Kind](name: str, kind: type[Kind]) -> Kind | None:
     """Return a stored value, or None if this machine lacks it or it is damaged."""
     if _NAME.fullmatch(name):
         with suppress(OSError, BuildError, ValueError, RecursionError, msgspec.ValidationError):

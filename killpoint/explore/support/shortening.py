@@ -16,14 +16,12 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from math import inf
-from typing import TypeVar
 
 from ...sim.world import World
 from .time_limits import TimeLimit, call_when_reached
 
 __all__ = ["Cutoff", "Shortener", "abandon_overrun", "draw_in_time", "start_cutoff"]
 
-_T = TypeVar("_T")
 
 _PART = 1 / 2
 """The part of a search's remaining time that one run may take.  The rest is for its ending, a repetition, and other schedules."""
@@ -120,7 +118,7 @@ class Shortener:
         self._cutoffs.append(cutoff)
         return cutoff
 
-    def retry(self, draw: Callable[[], _T]) -> _T:
+    def retry[T](self, draw: Callable[[], T]) -> T:
         """Call `draw` until none of its runs is abandoned."""
         first = len(self._cutoffs)
         while True:
@@ -146,7 +144,7 @@ def start_cutoff(*, is_long: bool = False) -> Cutoff | None:
     return None if shortener is None else shortener.start(is_long=is_long)
 
 
-def draw_in_time(draw: Callable[[], _T]) -> _T:
+def draw_in_time[T](draw: Callable[[], T]) -> T:
     """Return the result of `draw`, which is called again after `abandon_overrun` has ended one of its runs."""
     shortener = _drawing.get()
     return draw() if shortener is None else shortener.retry(draw)

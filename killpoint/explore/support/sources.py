@@ -189,7 +189,7 @@ def _locate(name: str) -> str | None:
             continue
         try:
             spec = next(filter(None, (finder.find_spec(prefix, folders) for finder in sys.meta_path)), None)
-        except (ImportError, KeyError, AttributeError):  # a nested namespace package needs its parent imported
+        except ImportError, KeyError, AttributeError:  # a nested namespace package needs its parent imported
             return None
         if spec is None:
             return None

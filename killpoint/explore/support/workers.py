@@ -24,7 +24,7 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from multiprocessing.connection import Connection, Pipe, wait
 from queue import SimpleQueue
-from typing import Any, Self, TypeAlias, TypeVar
+from typing import Any, Self
 
 from ...properties._support.interruption import check_watcher
 from ...sim.base.proxies import mark_real_proxies
@@ -45,8 +45,7 @@ __all__ = [
     "wait_for_any",
 ]
 
-T = TypeVar("T")
-Job: TypeAlias = Callable[[Connection], None]
+type Job = Callable[[Connection], None]
 
 POLL = 0.1
 """Seconds between two checks for a stop request while the parent waits for workers."""
@@ -131,7 +130,7 @@ class Worker:
         ours, theirs = Pipe()
         with theirs, _sigint_blocked():
             try:
-                # Python 3.12 warns about forking with threads.  The watchdog and Jupyter both have threads, and both handle a fork.
+                # Python warns about forking with threads.  The watchdog and Jupyter both have threads, and both handle a fork.
                 with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
                     pid = os.fork()
             except Exception as error:
@@ -164,13 +163,13 @@ class Worker:
         """
         try:
             message = self.connection.recv()
-        except (EOFError, OSError):
+        except EOFError, OSError:
             raise WorkerDiedError(self, self.kill()) from None
         if isinstance(message, Exception):
             raise message
         return message
 
-    def call(self, function: Callable[[], T]) -> T:
+    def call[T](self, function: Callable[[], T]) -> T:
         """Return the result of `function()` in a worker whose job is `answer_calls`.  Raise as `receive` does."""
         self.send(function)
         result: T = self.receive()
@@ -237,7 +236,7 @@ class WorkerPool(ThreadPoolExecutor):
         self._calls: list[Future[Any]] = []
         self._stop_reader, self._stop_writer = Pipe(duplex=False)
 
-    def submit(self, function: Callable[..., T], /, *args: Any, **kwargs: Any) -> Future[T]:
+    def submit[T](self, function: Callable[..., T], /, *args: Any, **kwargs: Any) -> Future[T]:
         """Schedule a call in a worker.  Workers are started here, because Linux kills each when the thread that started it ends."""
         if len(self._workers) < self._size:
             stop_fd = self._stop_reader.fileno()
@@ -249,7 +248,7 @@ class WorkerPool(ThreadPoolExecutor):
         self._calls.append(future)
         return future
 
-    def _call(self, function: Callable[[], T]) -> T:
+    def _call[T](self, function: Callable[[], T]) -> T:
         worker = self._idle.get()
         self._busy.add(worker)
         try:

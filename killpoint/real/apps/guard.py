@@ -68,7 +68,7 @@ def _is_allowed(root: HostRoot, event: str, path: Any, dir_fd: int | None) -> bo
         return True  # a descriptor, which was checked when it was opened
     try:
         real = resolve_real(path, dir_fd, follow=event not in _NOT_FOLLOWING)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return True  # the call fails with the same error
     return root.contains(real) or (event == "open" and real in REAL_DEVICES)
 

@@ -26,7 +26,7 @@ def redirect_sqlite(root: HostRoot) -> bool:
         from ...sim.sqlite.library import Library, Vfs  # noqa: PLC0415  # Python can be built without SQLite
 
         address = ctypes.addressof(Library().default)
-    except (ImportError, LookupError):
+    except ImportError, LookupError:
         return False
     while address:
         vfs = Vfs.from_address(address)

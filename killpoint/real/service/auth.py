@@ -94,7 +94,7 @@ def is_signed_by(public: bytes, signature: bytes, greeting: Greeting, number: in
     """Return True if `signature` is valid for this public key, request and connection."""
     try:
         Ed25519PublicKey.from_public_bytes(public).verify(signature, _signed_payload(greeting, number, body))
-    except (InvalidSignature, ValueError):
+    except InvalidSignature, ValueError:
         return False
     return True
 

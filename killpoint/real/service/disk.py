@@ -89,7 +89,7 @@ class ServiceDisk(LargeDisk):
             return msgspec.json.decode(self._marks.read_bytes(), type=_Marks)
         except FileNotFoundError:
             return {}
-        except (msgspec.MsgspecError, UnicodeDecodeError):
+        except msgspec.MsgspecError, UnicodeDecodeError:
             self._journal.write("repaired", file=self._marks.name, how="it was damaged, and begins anew")
             return {}
 

@@ -96,7 +96,7 @@ class ServiceListener:
         """Serve one connection until it closes.  An error ends only this connection."""
         try:
             await self._serve_connection(stream)
-        except* (trio.BrokenResourceError, trio.ClosedResourceError, OSError):
+        except* trio.BrokenResourceError, trio.ClosedResourceError, OSError:
             pass
         except* (WireError, msgspec.MsgspecError, UnicodeDecodeError) as errors:
             self._refuse_connection(stream, f"it sent a malformed message: {errors.exceptions[0]}")

@@ -166,7 +166,7 @@ class _PeerLink:
             for start in range(0, len(view), _PIECE):
                 with trio.fail_after(STUCK):
                     await self._stream.send_all(view[start : start + _PIECE])
-        except (trio.TooSlowError, trio.BrokenResourceError, trio.ClosedResourceError):
+        except trio.TooSlowError, trio.BrokenResourceError, trio.ClosedResourceError:
             await self._close_connection()
 
     async def wait_for_peer_close(self) -> None:

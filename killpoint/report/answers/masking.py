@@ -4,17 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import fields, replace
-from typing import TypeVar
 
 from ...properties._secrets.masking import mask, mask_document
 from .rows import AnswerRow, WriteRow
 
 __all__ = ["mask_rows"]
 
-_Row = TypeVar("_Row", bound=AnswerRow)
 
-
-def mask_rows(rows: Sequence[_Row]) -> tuple[_Row, ...]:
+def mask_rows[Row: AnswerRow](rows: Sequence[Row]) -> tuple[Row, ...]:
     """Return masked copies.  The rows are masked together, because a secret may stand alone before a later row names it."""
     documents = []
     for row in rows:

@@ -137,7 +137,7 @@ class Decoder(ABC):
         try:
             while stream.buffer and read():
                 pass
-        except (ValueError, IndexError, struct.error):
+        except ValueError, IndexError, struct.error:
             self.failed = True
         if len(stream.buffer) > _LONGEST_MESSAGE:
             self.failed = True

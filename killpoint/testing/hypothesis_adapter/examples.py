@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
 from functools import partial
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from hypothesis.stateful import RuleBasedStateMachine
 from hypothesis.strategies import SearchStrategy
@@ -20,8 +20,6 @@ from .internals import (
     with_reporter,
 )
 
-_T = TypeVar("_T")
-
 _notes: ContextVar[list[str] | None] = ContextVar("notes", default=None)
 
 
@@ -30,9 +28,9 @@ def is_final_example() -> bool:
     return bool(current_build_context().is_final)
 
 
-def draw_now(strategy: SearchStrategy[_T]) -> _T:
+def draw_now[T](strategy: SearchStrategy[T]) -> T:
     """Draw a value in the running example, outside any rule."""
-    value: _T = current_build_context().data.draw(strategy)
+    value: T = current_build_context().data.draw(strategy)
     return value
 
 

@@ -13,7 +13,7 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, pr
 
 Function = Callable[..., Any]
 
-OLDEST = (6, 139)
+OLDEST = (6, 179)
 NEWEST_TESTED = (6, 179)
 
 SEED = "_hypothesis_internal_use_seed"
@@ -66,7 +66,7 @@ def _find(name: str) -> Any:
     """Return a private object, given as `module:attribute` below `hypothesis`."""
     try:
         return resolve_name(f"hypothesis.{name}")
-    except (ImportError, AttributeError):
+    except ImportError, AttributeError:
         _problems.append(f"it has no hypothesis.{name.replace(':', '.')}")
         return _Missing
 

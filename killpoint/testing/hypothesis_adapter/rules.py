@@ -7,7 +7,7 @@ import inspect
 from collections import Counter
 from collections.abc import Callable, Sequence
 from functools import cache, wraps
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 import hypothesis
 from hypothesis.stateful import RuleBasedStateMachine
@@ -19,7 +19,7 @@ from .internals import (
 )
 from .strategies import WeightedStrategy
 
-Shares: TypeAlias = Sequence[tuple[Sequence[str], float]]
+type Shares = Sequence[tuple[Sequence[str], float]]
 """Groups of rules by their names, each with a share of the steps."""
 
 

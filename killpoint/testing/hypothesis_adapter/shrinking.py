@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from random import Random
-from typing import Any, TypeVar
+from typing import Any
 
 from hypothesis import Phase, Verbosity, settings
 from hypothesis.errors import Flaky
@@ -15,10 +15,8 @@ from .internals import (
     encode_failure,
 )
 
-_T = TypeVar("_T")
 
-
-def shrink_choices(choices: Sequence[object], attempt: Callable[[Any], _T | None], keep: Callable[[_T], None]) -> None:
+def shrink_choices[T](choices: Sequence[object], attempt: Callable[[Any], T | None], keep: Callable[[T], None]) -> None:
     """Search for simpler choices that still fail.
 
     Args:
@@ -26,7 +24,7 @@ def shrink_choices(choices: Sequence[object], attempt: Callable[[Any], _T | None
         attempt: Runs an example that draws from the given source.  Returns its failure, or None.
         keep: Gets the simplest failure, if it is simpler than the first.  It is called even if `attempt` raises an exception.
     """
-    failures: dict[bytes, _T] = {}
+    failures: dict[bytes, T] = {}
 
     def test(data: Any) -> None:
         failure = attempt(data)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from hypothesis.strategies import SearchStrategy
 
@@ -11,17 +11,15 @@ from .internals import (
     Function,
 )
 
-_T = TypeVar("_T")
 
-
-class WeightedStrategy(SearchStrategy[_T], Generic[_T]):
+class WeightedStrategy[T](SearchStrategy[T]):
     """The base of a strategy that needs booleans of a given probability, which `st.composite` cannot draw."""
 
-    def build(self, draw: Function, draw_boolean: Callable[[float], bool]) -> _T:
+    def build(self, draw: Function, draw_boolean: Callable[[float], bool]) -> T:
         """Return one value.  `draw` takes a strategy, and `draw_boolean` the probability of True."""
         raise NotImplementedError
 
-    def do_draw(self, data: Any) -> _T:
+    def do_draw(self, data: Any) -> T:
         """Draw one value for Hypothesis's engine."""
         return self.build(data.draw, data.draw_boolean)
 

@@ -10,7 +10,6 @@ import os
 from argparse import Namespace
 from collections.abc import Collection, Mapping
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 
@@ -18,8 +17,6 @@ from .arguments import GOOD
 from .errors import BadInputError
 from .installation import CLUSTER, DATA, LOG, NODE, Cluster, Node, parse_address, read, write
 from .output import show
-
-Kind = TypeVar("Kind", Cluster, Node)
 
 
 def run(options: Namespace) -> int:
@@ -73,7 +70,7 @@ def _refuse_shared(cluster: Cluster) -> None:
             raise BadInputError(f"nothing was changed: {owners[address]} and {name} would both listen at {address}; {advice}")
 
 
-def _change_addresses(file: Kind, changes: Mapping[str, str], removed: Collection[str]) -> Kind:
+def _change_addresses[Kind: (Cluster, Node)](file: Kind, changes: Mapping[str, str], removed: Collection[str]) -> Kind:
     """Return the file with the new addresses.  A `removed` node is dropped if another process takes its address."""
     displaced = [name for name in removed if name not in changes and file.nodes.get(name) in changes.values()]
     kept = {name: address for name, address in file.nodes.items() if name not in displaced}

@@ -24,7 +24,6 @@ from collections.abc import Mapping
 from contextlib import suppress
 from hashlib import sha256
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 
@@ -219,8 +218,6 @@ class Restore(msgspec.Struct, frozen=True, tag="restore", tag_field="kind"):
     majority: bool
 
 
-Kind = TypeVar("Kind", Cluster, Node, Operator, Revocations, Secrets, Endorsed, Epoch, Restore, Reapply)
-
 PRIVATE = (Node, Operator, Secrets)
 """The kinds of file that contain secrets."""
 
@@ -239,7 +236,7 @@ def write(path: Path, content: Cluster | Node | Operator | Revocations | Secrets
     sync_path(path.resolve().parent)  # A power loss must not bring back replaced secrets.
 
 
-def read(path: Path, kind: type[Kind]) -> Kind:
+def read[Kind: (Cluster, Node, Operator, Revocations, Secrets, Endorsed, Epoch, Restore, Reapply)](path: Path, kind: type[Kind]) -> Kind:
     """Read a configuration file of the given kind.  Warn on standard error if other users have access to its secrets.
 
     Raises:
@@ -255,7 +252,7 @@ def read(path: Path, kind: type[Kind]) -> Kind:
         raise BadInputError(f"{path} cannot be read: {error.strerror}{advice}") from None
     try:
         whole = msgspec.json.decode(data, type=dict[str, msgspec.Raw | object])
-    except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
+    except msgspec.MsgspecError, UnicodeDecodeError, RecursionError:
         raise BadInputError(f"{path} is damaged: it is not a JSON object; restore it from a copy") from None
     form = str(whole.get("format", ""))
     family, _, version = form.partition("/")

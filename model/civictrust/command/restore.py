@@ -239,7 +239,7 @@ def _read_existing_log(options: Namespace) -> list[bytes] | None:
         return leaves
     try:
         return read_leaves(folder / DATA)
-    except (WalCorruptionError, ValueError):
+    except WalCorruptionError, ValueError:
         raise BadInputError(f"the transparency log in {folder / DATA} cannot be read: {REBUILD}") from None
 
 

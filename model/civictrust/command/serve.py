@@ -99,7 +99,7 @@ def is_serving(node: Node) -> bool:
     try:
         with ServiceConnection(parse_address(node.listen), node.cluster, timeout=0.5, name=node.name) as connection:
             connection.ask(("log-checkpoint",) if node.name == LOG else ("status",), timeout=0.5)
-    except (UnreachableError, NoAnswerError):
+    except UnreachableError, NoAnswerError:
         return False
     return True
 
@@ -177,7 +177,7 @@ def _increment_incarnation(path: Path) -> int:
     """Increment and return the process's start count.  The count is only informational, so a damaged file or a full disk stops no start."""
     try:
         count = int(path.read_bytes()[:20])  # the digits of 64 bits
-    except (FileNotFoundError, ValueError):
+    except FileNotFoundError, ValueError:
         count = 0
     with suppress(OSError):
         write_atomically(path, [b"%d\n" % (count + 1)])

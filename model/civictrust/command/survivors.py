@@ -113,6 +113,6 @@ def _request_facts(cluster: str, place: Place) -> dict[str, Value]:
     try:
         with ServiceConnection(parse_address(address), cluster, timeout=LOCAL, name=name) as connection:
             reply = connection.ask(SERVICE if name == LOG else ("status",), timeout=LOCAL)
-    except (UnreachableError, NoAnswerError, RefusedError):
+    except UnreachableError, NoAnswerError, RefusedError:
         return {}
     return dict(reply) if isinstance(reply, tuple) else {}

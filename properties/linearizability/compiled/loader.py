@@ -42,7 +42,7 @@ def load(name: str) -> Any:
     """
     try:
         return import_module(name, __package__)
-    except (ImportError, RuntimeError):
+    except ImportError, RuntimeError:
         return None
 
 

@@ -13,7 +13,7 @@ No checker applies to a subclass that changes a built-in model's behavior (see `
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -31,7 +31,7 @@ from .unwritten_values import find_unwritten_value
 
 __all__ = ["Conflict", "conflict", "method"]
 
-Decide: TypeAlias = Callable[..., "Conflict | None"]
+type Decide = Callable[..., "Conflict | None"]
 
 
 class Method(NamedTuple):

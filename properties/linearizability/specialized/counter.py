@@ -28,7 +28,6 @@ from collections.abc import Sequence
 from heapq import heappop, heappush
 from itertools import accumulate
 from operator import itemgetter
-from typing import TypeAlias
 
 from ...history import Operation, render
 from ...models.counter import Counter
@@ -40,7 +39,7 @@ __all__ = ["conflict"]
 SHOWN = 6
 """The number of additions that a conflict shows.  The others are folded into the counter's initial value."""
 
-Addition: TypeAlias = tuple[int, Operation]
+type Addition = tuple[int, Operation]
 """An amount and the operation that adds it."""
 
 

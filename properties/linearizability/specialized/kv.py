@@ -135,7 +135,7 @@ def _collect_written_strings(missing: Value, writers: Mapping[Value, Operation])
     if missing:
         texts.append(missing)
     texts.sort()
-    return None if not texts[0] or any(map(str.startswith, islice(texts, 1, None), texts)) else texts
+    return None if not texts[0] or any(map(str.startswith, islice(texts, 1, None), texts, strict=False)) else texts
 
 
 BEGINNING = NOT_YET = -1
@@ -206,7 +206,7 @@ class _KeyChainBuilder:
             if missing:
                 return ("",)
             del values[0]  # the empty string is a prefix of every value
-        begin, growing = 0, map(str.startswith, islice(values, 1, None), values)
+        begin, growing = 0, map(str.startswith, islice(values, 1, None), values, strict=False)
         for place, grows in enumerate(chain(growing, [False] if values else [])):
             if not grows:
                 if wrong := self._check_chain(values[begin : place + 1]):

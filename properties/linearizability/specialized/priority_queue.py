@@ -89,7 +89,7 @@ def find_invalid_poll(intervals: Lifetimes, ranks: Sequence[int]) -> int:
             events[begin], events[end] = number, -number
     for number, returned in enumerate(chain(intervals.take_returned, intervals.empty_returned), len(intervals.put_called) + 1):
         events[returned] = number
-    polls = [*map(max, intervals.put_called, intervals.take_called), *intervals.empty_called]
+    polls = [*map(max, intervals.put_called, intervals.take_called, strict=False), *intervals.empty_called]
     return sweep_for_invalid_poll(events, ranks, len(intervals.put_called), polls, len(intervals.takes), max(ranks, default=0) + 1)
 
 

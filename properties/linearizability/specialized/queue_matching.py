@@ -35,7 +35,7 @@ from bisect import bisect_left
 from collections import defaultdict, deque
 from collections.abc import Sequence
 from operator import attrgetter, itemgetter
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from ...history import Operation, Value
 from ...models.queues import Container, FifoQueue
@@ -187,7 +187,7 @@ class _OperationsByCall:
         return least, found
 
 
-Step: TypeAlias = tuple[Operation, ...]
+type Step = tuple[Operation, ...]
 """An enqueue with its dequeue, or a single empty dequeue."""
 
 

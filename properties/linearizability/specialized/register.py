@@ -23,7 +23,6 @@ from array import array
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from operator import lt
-from typing import TypeAlias
 
 from ...history import Operation, Outcome, Value, render
 from ...models.independent import Independent
@@ -43,7 +42,7 @@ __all__ = [
 BEGINNING = -1
 """The event index at which the initial value counts as written."""
 
-Zone: TypeAlias = tuple[int, int, Value]
+type Zone = tuple[int, int, Value]
 """A value's zone: (first return, last call, value).  It is a forward zone if the first return is the earlier event."""
 
 
@@ -118,7 +117,7 @@ def conflict(specification: Specification, operations: Sequence[Operation]) -> C
         if written[place] != NEVER:
             return None
         first[place] = written[place] = BEGINNING
-    if any(map(lt, first, written)):
+    if any(map(lt, first, written, strict=False)):
         return _explain_early_read(operations, [*places], first, written)
     # An unread write forms a backward zone.  If it is also pending, it conflicts with nothing.
     clash = overlap(Zones(array("q", first), array("q", last), [*places]))

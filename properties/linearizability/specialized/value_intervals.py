@@ -19,7 +19,7 @@ from bisect import bisect_left
 from collections.abc import Sequence
 from itertools import compress, count, islice, repeat
 from operator import gt, itemgetter, le, lt
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from ...history import Operation, Value, render
 from ...models.queues import Container
@@ -28,7 +28,7 @@ from .result import NEVER, Conflict, note_unwritten
 
 __all__ = ["Lifetimes", "empty_conflict", "find_gaps", "find_minimal_cover", "lifetimes"]
 
-Times: TypeAlias = "array[int]"
+type Times = "array[int]"
 
 SPARSE, FEW = 8, 4096
 """Event indices are too sparse to index a list if they exceed both `SPARSE` per operation and `FEW` in total."""
@@ -136,7 +136,7 @@ def lifetimes(specification: Container | UnorderedQueue, operations: Sequence[Op
     pending_called += _call_times(pending)
     empty_called += _call_times(empties)
     empty_returned += _return_times(empties)
-    if any(map(gt, take_called, islice(take_called, 1, None))):
+    if any(map(gt, take_called, islice(take_called, 1, None), strict=False)):
         return lifetimes(specification, sorted(operations, key=lambda one: one.invoked))
     for at in early:
         if takes[at].result not in places:
@@ -152,7 +152,7 @@ def lifetimes(specification: Container | UnorderedQueue, operations: Sequence[Op
     times[1] = array("q", [put_returned[place] for place in order])
     last = _renumber_times(times, len(operations))
     intervals = Lifetimes(last, puts, order, takes, empties, pending, *times)
-    taken_early = map(lt, intervals.take_returned, intervals.put_called)
+    taken_early = map(lt, intervals.take_returned, intervals.put_called, strict=False)
     first = next(compress(count(), taken_early), None)
     if first is None:
         return intervals
@@ -203,10 +203,10 @@ def find_gaps(begins: Sequence[int], ends: Sequence[int]) -> tuple[list[int], li
 
     Empty intervals are ignored.  A gap starts wherever as many intervals have ended as have begun.
     """
-    extended = [*map(lt, begins, ends)]
+    extended = [*map(lt, begins, ends, strict=False)]
     closed = [-1, *sorted(compress(ends, extended))]
     opened = [*sorted(compress(begins, extended)), NEVER]
-    free = [*map(lt, closed, opened)]
+    free = [*map(lt, closed, opened, strict=False)]
     return [*compress(closed, free)], [*compress(opened, free)]
 
 
@@ -246,7 +246,7 @@ def empty_conflict(intervals: Lifetimes, begins: Sequence[int], ends: Sequence[i
     since, until = find_gaps(begins, ends)
     # The last gap that starts before the removal returns must not end before the removal is called.
     latest = map(bisect_left, repeat(since), intervals.empty_returned)
-    wrong = [*map(le, map([-1, *until].__getitem__, latest), intervals.empty_called)]
+    wrong = [*map(le, map([-1, *until].__getitem__, latest), intervals.empty_called, strict=False)]
     if True not in wrong:
         return None
     at = wrong.index(True)

@@ -11,7 +11,7 @@ import inspect
 import re
 from collections.abc import Collection, Iterable, Mapping
 from pathlib import PurePath
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -21,7 +21,6 @@ from ...values.snapshots import FrozenList
 
 __all__ = ["ANY_REJECTION", "Declaration", "Methods", "list_rejection_names", "list_subclasses", "locate", "name_error", "read_error"]
 
-_Ending = TypeVar("_Ending", Operation, Complete)
 
 ANY_REJECTION = "any-rejection"
 """The error of a failure that each rejection of the model fits.  No class can have this name."""
@@ -148,7 +147,7 @@ class Methods:
         names, _, takes_any = self._parameters[function]
         return named if takes_any else {name: named[name] for name in names if name in named}
 
-    def mark_rejection(self, ending: _Ending) -> _Ending:
+    def mark_rejection[Ending: (Operation, Complete)](self, ending: Ending) -> Ending:
         """Return a recorded failure with the name of its exception as its result, as in a simulated run, if it is a rejection."""
         if ending.outcome is not FAIL or self._declared is not None:
             return ending

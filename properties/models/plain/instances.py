@@ -165,7 +165,7 @@ class InstanceCopier:
             return value
         if isinstance(getattr(kind, "__del__", None), FunctionType):
             raise copy.Error("an unfinished copy would be finalized")
-        if kind is count:  # it cannot be copied from Python 3.14 on
+        if kind is count:  # it cannot be copied
             return self._memo.setdefault(id(value), count(*map(int, re.findall(r"[^(, ]+(?=[,)])", repr(value)))))
         self.items += len(value) if isinstance(value, Sized) else 1
         return copy.deepcopy(value, self._memo)

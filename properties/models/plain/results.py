@@ -107,7 +107,7 @@ def _match_record(expected: Any, names: tuple[str, ...], recorded: Any, bound: B
 def _equals(record: object, other: object) -> bool:
     try:
         return bool(record == other)
-    except (AttributeError, TypeError):  # a user's `__eq__` may expect only its own class
+    except AttributeError, TypeError:  # a user's `__eq__` may expect only its own class
         return False
 
 

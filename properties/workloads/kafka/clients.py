@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from functools import partial
 from operator import itemgetter
-from typing import TypeAlias
 
 from ...history import OK, Operation, Value
 from ..findings import Findings, count_noun, describe_completion
@@ -14,7 +13,7 @@ from .messages import Message, parse_assignment
 
 __all__ = ["follow_consumers", "follow_producers"]
 
-Place: TypeAlias = tuple[int, Operation, Message]
+type Place = tuple[int, Operation, Message]
 """A position in a log's order, the operation that polled it, and the message."""
 
 offset_of = itemgetter(0)

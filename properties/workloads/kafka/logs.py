@@ -11,7 +11,6 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property, partial
 from itertools import accumulate, islice
-from typing import TypeAlias
 
 from ...history import FAIL, OK, Operation, Value, render
 from ..findings import MAX_DESCRIBED, Findings, count_noun, describe_completion
@@ -19,7 +18,7 @@ from .messages import Message, Sending, has_poll, parse_polls, parse_sends, vali
 
 __all__ = ["Logs", "PartitionLog", "Sent", "describe_message"]
 
-Sent: TypeAlias = tuple[Operation, Value, Message]
+type Sent = tuple[Operation, Value, Message]
 """A sending operation, its key and its message."""
 
 

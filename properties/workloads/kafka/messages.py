@@ -8,7 +8,7 @@ Jepsen's `kafka` workload uses micro-operations such as `[[:send k v] [:poll]]`,
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import TypeAlias, TypeGuard
+from typing import TypeGuard
 
 from ...history import INFO, OK, Operation, Value, render
 from ...specification import SpecificationError
@@ -16,13 +16,13 @@ from ..shapes import malformed_error
 
 __all__ = ["Message", "Polled", "Sending", "has_poll", "parse_assignment", "parse_polls", "parse_sends", "validate_messages"]
 
-Message: TypeAlias = tuple[int | None, Value]
+type Message = tuple[int | None, Value]
 """A pair (offset, value)."""
 
-Sending: TypeAlias = tuple[Value, int | None, Value]
+type Sending = tuple[Value, int | None, Value]
 """A triple (key, offset, value)."""
 
-Polled: TypeAlias = tuple[Value, Sequence[Message]]
+type Polled = tuple[Value, Sequence[Message]]
 """A key and the messages polled from it."""
 
 POLL = (("poll",),)

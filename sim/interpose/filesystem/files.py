@@ -62,9 +62,6 @@ _CODE = tuple(
 
 _FLAGS = {"r": os.O_RDONLY, "w": os.O_CREAT | os.O_TRUNC, "a": os.O_CREAT | os.O_APPEND, "x": os.O_CREAT | os.O_EXCL}
 
-_BUFFER = BLOCK if sys.version_info < (3, 14) else io.DEFAULT_BUFFER_SIZE
-"""The size that `open` chooses for a file with blocks of `BLOCK` bytes."""
-
 Opener = Callable[[Any, int], int]
 
 
@@ -295,7 +292,7 @@ def open_file(
             return raw
         raw.close()
         raise ValueError("can't have unbuffered text I/O")
-    size = buffering if buffering > 1 else io.DEFAULT_BUFFER_SIZE if machine.disk.legacy else _BUFFER
+    size = buffering if buffering > 1 else io.DEFAULT_BUFFER_SIZE
     buffered = (io.BufferedRandom if "+" in mode else io.BufferedReader if "r" in mode else io.BufferedWriter)(raw, size)
     if binary:
         adapt_numpy(HostFile)
@@ -358,26 +355,20 @@ def _note_joined(parts: Sequence[Any]) -> None:
         project.note_joined([os.fsdecode(part) for part in parts if isinstance(part, str | bytes | PurePath)])
 
 
-def _watch_join(real: Real, list_parts: Callable[..., Sequence[Any]]) -> Any:
-    """Wrap a function that joins paths, to distinguish `join(os.getcwd(), "data")` from a literal `/data`."""
-    function = getattr(real, "__func__", real)
+def _watch_join(real: Real, note: Callable[[Sequence[Any]], None]) -> Any:
+    """Wrap the function that joins paths, to distinguish `join(os.getcwd(), "data")` from a literal `/data`."""
 
-    @wraps(function)
-    def join(*args: Any) -> Any:
+    @wraps(real)
+    def join(*parts: Any) -> Any:
         if sys._getframe(1).f_globals is not vars(posixpath):  # `realpath` joins the names of every path
-            _note_joined(list_parts(*args))
-        return function(*args)
+            note(parts)
+        return real(*parts)
 
-    return join if function is real else classmethod(join)
+    return join
 
-
-_JOINS = [Patch(posixpath, "join", lambda *parts: parts, _watch_join)]
-if sys.version_info < (3, 12):  # later versions of pathlib call `posixpath.join`
-    _JOINS.append(Patch(PurePath, "_make_child", lambda path, parts: (path, *parts), _watch_join))
-    _JOINS.append(Patch(PurePath, "_from_parts", lambda _kind, parts: parts, _watch_join))
 
 PATCHES = (
-    *_JOINS,
+    Patch(posixpath, "join", _note_joined, _watch_join),
     Patch(posixpath, "abspath", _make_absolute, for_hosts_with_real),
     Patch(posixpath, "realpath", _make_absolute, for_hosts_with_real),
     Patch(Path, "absolute", _make_absolute, for_hosts_with_real),

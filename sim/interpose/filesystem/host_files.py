@@ -9,7 +9,7 @@ from functools import cached_property, partial
 from math import inf
 from operator import index
 from stat import S_ISGID
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from ...engines.process_state import state_of
 from ...fs.generated import GeneratedDirectory
@@ -37,9 +37,6 @@ _RESOLVER_FILE = "/etc/resolv.conf"
 
 _DIRECTORY, _NOFOLLOW = getattr(os, "O_DIRECTORY", 0), getattr(os, "O_NOFOLLOW", 0)
 _UNNAMED = getattr(os, "O_TMPFILE", 0) & ~_DIRECTORY
-
-
-_Result = TypeVar("_Result")
 
 
 class _StaleLookupError(Exception):
@@ -98,7 +95,7 @@ class HostFiles:
         self._has_crossed = False
         return self.disk.at_once(operation, path, data, offset, file)
 
-    def change_names(self, call: Callable[[], _Result]) -> _Result:
+    def change_names[Result](self, call: Callable[[], Result]) -> Result:
         """Return the result of a system call that looks names up, calls `before_change`, and then changes a directory.
 
         At the boundary, a fault can remove a file, or pause the thread so that another one comes first.  The call then starts again.

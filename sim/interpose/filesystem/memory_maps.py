@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import errno
 import mmap
-import sys
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Self
@@ -114,15 +113,12 @@ class HostMap(mmap.mmap):
         return self._file.size
 
     def flush(self, offset: int = 0, size: int | None = None, **options: int) -> None:
-        """Make a range durable, as msync(2) does.  If Python 3.15's `flags` lack `MS_SYNC`, Linux syncs nothing."""
+        """Make a range durable, as msync(2) does.  If the `flags` lack `MS_SYNC`, Linux syncs nothing."""
         if options:
             super().flush(0, 0, **options)  # raises for invalid ones
-        is_syncing = True
-        if sys.version_info >= (3, 15):
-            flags = options.get("flags") or mmap.MS_SYNC
-            is_syncing = bool(flags & mmap.MS_SYNC)
-            size = None if size == -1 else size
-        size = len(self) - offset if size is None else size
+        flags = options.get("flags") or mmap.MS_SYNC
+        is_syncing = bool(flags & mmap.MS_SYNC)
+        size = len(self) - offset if size is None or size == -1 else size
         if size < 0 or offset < 0 or offset + size > len(self):
             raise ValueError("flush values out of range")
         if self._shared and self._mapping.writable:
@@ -142,7 +138,7 @@ class HostMap(mmap.mmap):
         super().resize(newsize)
         self._mapping.refresh(self._mapping.offset, self._mapping.offset + newsize)
 
-    def madvise(self, *_: int) -> None:
+    def madvise(self, *_: int | None) -> None:
         """Ignore the advice.  `MADV_DONTNEED` would erase anonymous memory."""
         self.tell()
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import glob
 import os
 import tempfile
 from collections.abc import Iterable, Iterator
@@ -27,8 +26,3 @@ def list_aliases(patches: Iterable[Patch]) -> Iterator[Patch]:
         if os.unlink in (getattr(method, "__defaults__", None) or ()):
             defaults = tuple(replacements["unlink"] if value is os.unlink else value for value in method.__defaults__)
             yield Patch(closer, name, FunctionType(method.__code__, method.__globals__, name, defaults, method.__closure__))
-    for globber in (kind for kind in vars(glob).values() if isinstance(kind, type)):
-        for name in ("scandir", "lstat"):
-            # Python 3.14 has its own methods here, which look up the function of `os` on each call.
-            if getattr(vars(globber).get(name), "__func__", None) is getattr(os, name):
-                yield Patch(globber, name, replacements[name])

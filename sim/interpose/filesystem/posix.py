@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import errno
 import os
-import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial, wraps
@@ -161,10 +160,8 @@ def _link(
     follow_symlinks: bool = True,
 ) -> None:
     files = files_of(machine)
-    # Older versions of Python call link(2) when they can, which never follows.
-    follow = follow_symlinks and (sys.version_info >= (3, 14) or src_dir_fd is not None or dst_dir_fd is not None)
     with _about(src, dst):
-        node, source = files.find(src, src_dir_fd, follow=follow)
+        node, source = files.find(src, src_dir_fd, follow=follow_symlinks)
         target = _new_entry(files, dst, dst_dir_fd)
         if node.links and node.device != target.parent.device:
             fail(errno.EXDEV)

@@ -51,7 +51,7 @@ def read_mode(path: str) -> int:
     """Return the mode of a real file, or 0 if there is none."""
     try:
         return stat(path).st_mode
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return 0
 
 

@@ -31,7 +31,7 @@ def _is_data_file(descriptor: int) -> bool:
     """Return True for a regular file that is open for writing, unless the standard output or error goes to it, as under pytest."""
     try:
         status = _fstat(descriptor)
-    except (OSError, OverflowError):
+    except OSError, OverflowError:
         return False
     for stream in (1, 2):
         with suppress(OSError):

@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable
 from errno import EAGAIN, EBADF, EINPROGRESS, EINVAL, EMSGSIZE, ENOTSOCK, EPROTONOSUPPORT
 from functools import partial
 from operator import attrgetter, index
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 from ...engines.busy_loops import EMPTY_READ
 from ...engines.refused_calls import make_descriptor_error, note_refusal
@@ -32,7 +32,6 @@ __all__ = ["REAL_SOCKET", "HostSocket", "SocketHandle", "as_bytes", "create_sock
 
 REAL_SOCKET = socket.socket
 
-_Result = TypeVar("_Result")
 
 _NONBLOCK, _CLOEXEC = int(getattr(socket, "SOCK_NONBLOCK", 0)), int(getattr(socket, "SOCK_CLOEXEC", 0))
 _LONGEST_OPTION = 1024
@@ -186,7 +185,7 @@ class SocketHandle:
         if not in_time:
             raise TimeoutError("timed out")
 
-    def call(self, operation: Callable[[], _Result], *, writing: bool = False, deadline: Deadline | None = None) -> _Result:
+    def call[Result](self, operation: Callable[[], Result], *, writing: bool = False, deadline: Deadline | None = None) -> Result:
         """Make a system call that may block, within the object's timeout."""
         core = self.enter()
         if not self.timeout:

@@ -12,7 +12,7 @@ import selectors
 from collections.abc import Callable, Iterable
 from errno import EBADF, EEXIST, EINVAL, ENOENT, EPERM
 from operator import index
-from typing import TYPE_CHECKING, Any, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Self
 
 from ...engines.patches import Patch, for_hosts, patch_each
 from ...engines.refused_calls import refuse_blocking
@@ -35,8 +35,6 @@ _ONESHOT, _EDGE = getattr(select, "EPOLLONESHOT", 0), getattr(select, "EPOLLET",
 _WRITE_EVENTS = select.POLLOUT | select.POLLWRNORM
 _READ = select.POLLIN | ALWAYS
 _WRITE = select.POLLOUT | select.POLLERR | select.POLLNVAL
-
-_Found = TypeVar("_Found")
 
 
 def descriptor_of(file: Any) -> int:
@@ -83,7 +81,7 @@ def _events(machine: Machine, number: int) -> int:
     return _FILE if _is_file(machine, number) else select.POLLNVAL
 
 
-def _wait_for(machine: Machine, watched: list[Description], look: Callable[[], _Found], seconds: float | None) -> _Found:
+def _wait_for[Found](machine: Machine, watched: list[Description], look: Callable[[], Found], seconds: float | None) -> Found:
     """Call `look` until its result is true or `seconds` have passed, and return the last result.  Events on `watched` wake it."""
     kernel = machine.kernel()
     kernel.catch_up(at_once=True)
@@ -102,7 +100,7 @@ def _wait_for(machine: Machine, watched: list[Description], look: Callable[[], _
     return look()
 
 
-def _hold_and_wait(machine: Machine, numbers: Iterable[int], look: Callable[[], _Found], seconds: float | None) -> _Found:
+def _hold_and_wait[Found](machine: Machine, numbers: Iterable[int], look: Callable[[], Found], seconds: float | None) -> Found:
     """Wait like `_wait_for`.  Unlike epoll, `select` and `poll` keep a socket open that another thread closes meanwhile."""
     table = machine.kernel().sockets
     watched = [table[number] for number in numbers if number in table]

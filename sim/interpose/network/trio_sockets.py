@@ -9,7 +9,7 @@ from __future__ import annotations
 import socket as stdlib
 from collections.abc import Awaitable, Callable, Mapping
 from functools import wraps
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import outcome
 import trio
@@ -25,7 +25,6 @@ if TYPE_CHECKING:
 checkpoint_if_cancelled = trio.lowlevel.checkpoint_if_cancelled
 cancel_shielded_checkpoint = trio.lowlevel.cancel_shielded_checkpoint
 _STREAM = stdlib.SOCK_STREAM
-_Result = TypeVar("_Result")
 
 __all__ = ["TrioSocket", "hooks", "make"]
 
@@ -179,7 +178,7 @@ class _Resolver(trio.abc.HostnameResolver):
     async def getnameinfo(self, sockaddr: Any, flags: int) -> tuple[str, str]:
         return await self._look_up(names.getnameinfo, sockaddr, flags)
 
-    async def _look_up(self, function: Callable[..., _Result], *arguments: object) -> _Result:
+    async def _look_up[Result](self, function: Callable[..., Result], *arguments: object) -> Result:
         """Call a function of `dns.py`.  A lookup that would block one of trio's threads suspends only the calling task."""
         await trio.lowlevel.checkpoint()
         with self._machine.world.resolver.defer_waits() as waits:

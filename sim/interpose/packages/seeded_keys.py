@@ -61,7 +61,7 @@ def sign_ecdsa(_random: Random, real: Real, key: Any, data: Any, signature_algor
         return signature
     try:
         return real(key, data, ECDSA(signature_algorithm.algorithm, deterministic_signing=True))
-    except (UnsupportedAlgorithm, InternalError):  # OpenSSL before 3.2, or a hash without an HMAC
+    except UnsupportedAlgorithm, InternalError:  # OpenSSL before 3.2, or a hash without an HMAC
         return signature
 
 

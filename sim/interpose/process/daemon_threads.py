@@ -6,10 +6,8 @@ Other threads are refused, because they would have to outlive the event loop.
 
 from __future__ import annotations
 
-import sys
 import threading
 from collections.abc import Callable
-from contextvars import Context
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -30,7 +28,6 @@ if TYPE_CHECKING:
 __all__ = ["PATCHES"]
 
 _INTERNALS: Any = threading
-_HANDLE = {11: "_tstate_lock", 12: "_tstate_lock", 13: "_handle"}.get(sys.version_info.minor, "_os_thread_handle")
 _ADVICE = "use a daemon thread or trio.to_thread.run_sync, or make the program a plain `def main(host)`"
 
 
@@ -46,19 +43,6 @@ class _Handle:
     def join(self, timeout: float | None = None) -> None:
         if self._lock.acquire(timeout=-1 if timeout is None else timeout):
             self._lock.release()
-
-    # Before Python 3.13 the handle is a lock.  This one is never held, so several threads can join at once.
-
-    def acquire(self, blocking: bool, timeout: float) -> bool:
-        if blocking:
-            self.join(timeout)
-        return self.is_done()
-
-    def release(self) -> None:
-        pass
-
-    def locked(self) -> bool:
-        return False
 
 
 def _start(machine: Machine, bootstrap: Callable[[], object], *_: Any, **__: Any) -> None:
@@ -80,7 +64,7 @@ def _mark_started(machine: Machine, public: Any) -> HostLock:
     """Make a `Thread` look alive until the returned lock is released."""
     alive = HostLock(machine)
     alive.acquire()
-    setattr(public, _HANDLE, _Handle(alive))
+    public._os_thread_handle = _Handle(alive)
     del _INTERNALS._limbo[public]
     public._started.set()
     state_of(machine).daemon_threads.append(public)
@@ -99,8 +83,7 @@ def _run(machine: Machine, public: Any, alive: HostLock) -> None:
     public._native_id = threading.get_native_id()
     carrier, _INTERNALS._active[ident] = _INTERNALS._active[ident], public
     try:
-        context = public._context if sys.version_info >= (3, 14) else Context()
-        run_thread(machine, public, partial(context.run, public.run))
+        run_thread(machine, public, partial(public._context.run, public.run))
     finally:
         _INTERNALS._active[ident] = carrier
         running[:] = [thread for thread in running if thread is not public]
@@ -113,6 +96,4 @@ def _deliver(result: outcome.Outcome[None]) -> None:
         trio.lowlevel.spawn_system_task(_call_in_loop, result.unwrap)
 
 
-_STARTERS = ("_start_new_thread", "_start_joinable_thread")
-
-PATCHES = tuple(Patch(threading, name, _start, for_hosts) for name in _STARTERS if hasattr(threading, name))
+PATCHES = (Patch(threading, "_start_joinable_thread", _start, for_hosts),)

@@ -86,7 +86,7 @@ PATCHES = (
     Patch(_ENVIRON, "_data", property(_get_variables, _set_variables)),
     Patch(_ENVIRON, "__setitem__", _set),
     Patch(_ENVIRON, "__delitem__", _delete),
-    Patch(_ENVIRON, "clear", MutableMapping.clear),  # Python 3.15 would clear the real environment in one call
+    Patch(_ENVIRON, "clear", MutableMapping.clear),  # Python would clear the real environment in one call
     # Only C code could have changed a host's variables unseen, so reloading would just replace them with the real process's.
     *patch_each(os, for_hosts, {"reload_environ": lambda _machine: None}),
 )

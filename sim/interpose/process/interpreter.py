@@ -48,9 +48,9 @@ _SHARED: tuple[_Setting, ...] = (
     _Setting(sys.getdlopenflags, sys.setdlopenflags),
     _Setting(gc.get_debug, gc.set_debug),
     _Setting(partial(locale.setlocale, locale.LC_ALL), partial(locale.setlocale, locale.LC_ALL)),
+    _Setting(sys.get_lazy_imports, sys.set_lazy_imports),
+    _Setting(sys.get_lazy_imports_filter, sys.set_lazy_imports_filter),
 )
-if sys.version_info >= (3, 15):
-    _SHARED += (_Setting(sys.get_lazy_imports, sys.set_lazy_imports), _Setting(sys.get_lazy_imports_filter, sys.set_lazy_imports_filter))
 
 
 class SharedSettings:

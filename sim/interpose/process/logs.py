@@ -12,7 +12,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Iterator, MutableMapping
 from functools import wraps
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import TYPE_CHECKING, Any
 from weakref import WeakValueDictionary
 from zlib import crc32
 
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 __all__ = ["PATCHES", "HostHandlers", "Loggers", "forget", "state_of"]
 
-Loggers: TypeAlias = "tuple[object, dict[object, Any]]"
+type Loggers = "tuple[object, dict[object, Any]]"
 """The handle of an incarnation, and its logging state."""
 
 _set_level = logging.Logger.setLevel

@@ -189,12 +189,12 @@ class _LockMeta(type):
 
 
 class LockClass(metaclass=_LockMeta):
-    """The replacement for `threading.Lock` from Python 3.13 on, where it is a class that `isinstance` and `|` accept."""
+    """The replacement for `threading.Lock`, which is a class that `isinstance` and `|` accept."""
 
 
 PATCHES = (
     Patch(threading, "_allocate_lock", create_lock, for_hosts),
-    Patch(threading, "Lock", LockClass) if isinstance(threading.Lock, type) else Patch(threading, "Lock", create_lock, for_hosts),
+    Patch(threading, "Lock", LockClass),
     Patch(threading, "RLock", _recursive, for_hosts),
     Patch(multiprocessing.synchronize.SemLock, "__init__", _create_semaphore, for_hosts_with_real),
     Patch(vars(queue)["_PySimpleQueue"], "get", _get_item, for_hosts_with_real),

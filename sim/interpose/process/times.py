@@ -4,7 +4,7 @@
 replaced in the class while a world is driven.  Function objects that were looked up earlier, such as a dataclass's `default_factory`, are
 patched permanently.  Callers outside hosts still get the real time.
 
-`today` calls `time.time` and needs no patch, except for `date.today` itself from Python 3.15 on.
+`today` calls `time.time` and needs no patch, except for `date.today` itself.
 """
 
 from __future__ import annotations
@@ -145,8 +145,8 @@ DATETIME = sys.modules[datetime.__module__]
 
 _DATETIME_CLASS = (datetime,)
 """The real class.  freezegun replaces every global of every module that refers to it directly."""
-_DATE_CLASS: tuple[type[date], ...] = (date,) if sys.version_info >= (3, 15) else ()
-"""The class `date`, if its `today` reads the system clock in C."""
+_DATE_CLASS = (date,)
+"""The same for `date`, whose `today` reads the system clock in C."""
 
 _real = {name: vars(datetime)[name] for name in ("now", "utcnow")}
 
@@ -184,7 +184,7 @@ def _today(kind: type[date], *_: object) -> date:
 
 
 def _patch_today(kind: type[date]) -> TypeMethods:
-    """Return a patch that makes `date.today` call `time.time`, as it did before Python 3.15."""
+    """Return a patch that makes `date.today` call `time.time`."""
 
     def today(cls: type[date]) -> date:
         """Simulate `date.today`."""
@@ -195,7 +195,7 @@ def _patch_today(kind: type[date]) -> TypeMethods:
 
 def uses_dates(values: Iterable[object]) -> bool:
     """Return True if a module with these globals may have references for `rebind`."""
-    return any(value is DATETIME or value is DATETIME.datetime or (_DATE_CLASS and value is DATETIME.date) for value in values)
+    return any(value is DATETIME or value is DATETIME.datetime or value is DATETIME.date for value in values)
 
 
 def rebind(caller: Callable[[], Any] = running.machine) -> None:

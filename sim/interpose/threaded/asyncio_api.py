@@ -73,7 +73,7 @@ class Task(asyncio.Task[Any]):
 
 def patch_eager_tasks() -> list[Toggle]:
     """Return a patch that makes `asyncio.eager_task_factory` create a `Task`.  The factory keeps the C class in its closure."""
-    cells = getattr(getattr(asyncio, "eager_task_factory", None), "__closure__", None) or ()
+    cells = asyncio.eager_task_factory.__closure__ or ()
     setters = [partial(setattr, cell, "cell_contents") for cell in cells if cell.cell_contents is asyncio.Task]
     return [Toggle(partial(assign, Task), partial(assign, asyncio.Task)) for assign in setters]
 

@@ -21,7 +21,7 @@ __all__ = ["CancellationInit", "adjust_next_poll", "describe_timer", "list_loop_
 
 _MILLISECOND, _ROUNDING_ERROR = 0.001, 1e-10
 _CANCELLING = ("_release_waiter", "cancel")
-"""The names of the callbacks of `wait`, of `wait_for` on Python 3.11, and of `call_later(seconds, task.cancel)`."""
+"""The names of the callbacks of `wait` and of `call_later(seconds, task.cancel)`."""
 
 
 def describe_timer(thread: SimThread, delays: DelaySource, when: float, callback: object) -> tuple[Deadline, Delivery | None]:

@@ -95,7 +95,7 @@ def run_iteration(thread: SimThread, loop: Any) -> None:
     if timers:
         now = thread.engine.clock.monotonic()
         horizon = now + loop._clock_resolution
-        if horizon == now and sys.version_info >= (3, 15):  # the resolution was lost in rounding
+        if horizon == now:  # the resolution was lost in rounding
             horizon += ulp(now)
         handle = None
         while timers and not timers[0]._when >= horizon:  # a deadline of NaN is due

@@ -53,7 +53,7 @@ def _create_adder(name: str, direction: int, mask: int) -> Callable[..., Any]:
         selector = _find_selector(loop, fd) if _METHODS[name] is stock else None
         if selector is None or loop._debug or fd in selector._fd_to_key:
             return getattr(super(_Loop, loop), name)(fd, callback, *args, **options)
-        handle = events.Handle(callback, args, loop, **options)  # Python 3.15 passes a context
+        handle = events.Handle(callback, args, loop, **options)  # such as a context
         selector._selector.register(fd, mask)
         handles = (handle, None) if direction == EVENT_READ else (None, handle)
         selector._fd_to_key[fd] = SelectorKey(fd, fd, direction, handles)

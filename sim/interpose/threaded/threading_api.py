@@ -70,7 +70,7 @@ def _start(thread: SimThread, public: Any) -> None:
         raise RuntimeError("thread.__init__() not called")
     if public._started.is_set():
         raise RuntimeError("threads can only be started once")
-    context = getattr(public, "_context", None)  # from Python 3.14 on
+    context = public._context
     run = public.run if context is None else partial(context.run, public.run)
     started = thread.engine.spawn(partial(run_thread, machine_of(thread.engine), public, run))
     started.idle_waits = _find_idle_waits(public)

@@ -42,7 +42,7 @@ class TlsSocket:
         if do_handshake_on_connect and sock._simulated.core.has_peer:
             try:
                 self.do_handshake()
-            except (OSError, ValueError):
+            except OSError, ValueError:
                 self.close()
                 raise
 

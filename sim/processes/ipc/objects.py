@@ -10,7 +10,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from errno import EACCES, EEXIST, EIDRM, EINPROGRESS, EINVAL, ENOENT, ENOSPC, ENOSYS, EPERM
-from typing import TYPE_CHECKING, Generic, TypeVar
+from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from ..lockstep import Lockstep
@@ -141,14 +141,11 @@ class IpcObject(ABC):
                 return
 
 
-_Object = TypeVar("_Object", bound=IpcObject)
-
-
-class Table(Generic[_Object]):
+class Table[Object: IpcObject]:
     """The objects of one kind, by id.  An id is never reused."""
 
-    def __init__(self, kind: type[_Object]) -> None:
-        self.objects: dict[int, _Object] = {}
+    def __init__(self, kind: type[Object]) -> None:
+        self.objects: dict[int, Object] = {}
         self._kind = kind
         self._ids: dict[int, int] = {}
         self._latest = 0
@@ -181,7 +178,7 @@ class Table(Generic[_Object]):
         self._ids[key] = self._latest
         return self._latest
 
-    def apply(self, method: Callable[[_Object, Call], int], call: Call) -> int:
+    def apply(self, method: Callable[[Object, Call], int], call: Call) -> int:
         """Call a method of the object whose id is the call's first argument."""
         found = self.objects.get(call.arguments[0])
         return -EINVAL if found is None else method(found, call)
@@ -195,7 +192,7 @@ class Table(Generic[_Object]):
             return self.apply(self._remove, call)
         return self.apply(self._kind.control, call)
 
-    def _remove(self, found: _Object, call: Call) -> int:
+    def _remove(self, found: Object, call: Call) -> int:
         if not found.is_owner(call):
             return -EPERM
         del self.objects[call.arguments[0]]

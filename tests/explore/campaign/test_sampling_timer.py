@@ -50,7 +50,6 @@ def test_a_sample_inside_a_host_is_neither_traced_nor_the_hosts_work(get, instal
     assert (tmp_path / "progress").exists()
 
 
-@pytest.mark.skipif(sys.version_info < (3, 12), reason="sys.monitoring is new in Python 3.12")
 def test_a_sample_is_not_monitored():
     started, samples = [], []
     monitoring, tool = sys.monitoring, sys.monitoring.PROFILER_ID

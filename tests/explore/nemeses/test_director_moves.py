@@ -80,7 +80,7 @@ class Phase:
     has_leader: bool
     idle: float
     cuts: int
-    before: "Phase | None"
+    before: Phase | None
 
     def find(self, *kinds):
         return [each for each in self.actions if isinstance(each, Inject) and each.fault.kind().startswith(kinds)]

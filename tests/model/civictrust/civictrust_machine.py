@@ -18,7 +18,7 @@ class CivicTrustMachine(ClusterMachine):
         call = self.cluster.start("issue", issuer=issuer)
         try:
             return call.arguments["document"], call.wait()
-        except (Failed, Unknown):
+        except Failed, Unknown:
             return multiple()
 
     @rule(issued=documents)

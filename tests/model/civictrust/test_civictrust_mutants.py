@@ -20,7 +20,7 @@ def issue(at: float, document: int, client: str = "c1") -> Call:
     return Call(at, client, "issue", {"document": document, "issuer": "court"})
 
 
-def at_leader(at: float, fault: type[Kill] | type[Partition], boundary: str, duration: float = 0.0) -> Inject:
+def at_leader(at: float, fault: type[Kill | Partition], boundary: str, duration: float = 0.0) -> Inject:
     return Inject(at, fault(target="leader", duration=duration), Boundary("leader", boundary))
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from functools import partial
 
 import pytest
@@ -48,10 +49,8 @@ def proxy(path, answer):
 
     async def main(host):
         async def relay_quietly(near):
-            try:
+            with suppress(trio.BrokenResourceError):
                 await relay(near)
-            except* trio.BrokenResourceError:
-                pass
 
         host.observe(done=True)
         await trio.serve_tcp(relay_quietly, 50051)

@@ -38,7 +38,7 @@ def assert_legal(specification: Specification, order: Order) -> None:
     assert len({one.id for one in order.operations}) == len(order.operations)
 
 
-def assert_longest(part: Part, specification: Specification, possible: "list[bool]", returns: list[Operation]) -> None:
+def assert_longest(part: Part, specification: Specification, possible: list[bool], returns: list[Operation]) -> None:
     """Assert that the partial orders reach the first impassable return, each in a different state."""
     first = returns[possible.index(False)]
     ends = []

@@ -26,7 +26,7 @@ EACH = settings(EACH, suppress_health_check=[*HealthCheck])
 SEEDS = st.integers(0, 1 << 48)
 
 
-def shown(operations: "list[Operation] | tuple[Operation, ...]") -> str:
+def shown(operations: list[Operation] | tuple[Operation, ...]) -> str:
     return "\n".join(f"{one.id}: {one.describe()} [{one.invoked}, {one.completed}]" for one in operations)
 
 

@@ -61,7 +61,7 @@ def test_long_valid_histories_pass(which: str) -> None:
     assert verdict.reason == f"an order of the operations explains every result (decided {analysis.method})"
 
 
-def counted(size: int, function: str, back: str, value_of: "dict[str, str]") -> list[Operation]:
+def counted(size: int, function: str, back: str, value_of: dict[str, str]) -> list[Operation]:
     history = []
     for number in range(size // 2):
         history.append(operation(2 * number, function, number, None, (4 * number, 4 * number + 2)))

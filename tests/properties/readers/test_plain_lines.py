@@ -165,5 +165,4 @@ def test_values_of_vectors_are_those_of_the_full_reader() -> None:
 
 @pytest.mark.parametrize("text", [b'["]', b'[["]]', b'[1 "a]', b'["a" "]', b'"'])
 def test_an_unterminated_string_is_not_a_plain_value(text: bytes) -> None:
-    """Python 3.11.2, which Debian 12 has, matched expressions with possessive groups where they do not match."""
     assert plain_value(text) is UNKNOWN

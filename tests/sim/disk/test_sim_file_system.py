@@ -201,7 +201,6 @@ def mapped():
         return mmap.mmap(file.fileno(), 0)
 
 
-@pytest.mark.skipif(not hasattr(mmap, "MS_SYNC"), reason="needs Python 3.15")
 @pytest.mark.parametrize(("flag", "expected"), [("MS_SYNC", {"f=new"}), ("MS_ASYNC", {"f=old", "f=new"})])
 def test_only_a_synchronous_flush_of_a_map_is_durable(flag, expected):
     def act():

@@ -91,7 +91,6 @@ def test_a_trace_function_runs_outside_the_host(capsys):
     assert_undisturbed(record, seen, capsys)
 
 
-@pytest.mark.skipif(sys.version_info < (3, 12), reason="sys.monitoring is new in Python 3.12")
 def test_a_monitoring_callback_runs_outside_the_host(capsys):
     seen, monitoring = {}, sys.monitoring
     tool = monitoring.DEBUGGER_ID

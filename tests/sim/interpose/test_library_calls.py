@@ -4,7 +4,6 @@ import multiprocessing
 import queue
 import select
 import socket
-import sys
 import threading
 import time
 from decimal import Decimal
@@ -63,7 +62,6 @@ WAITS = {
 }
 
 
-@pytest.mark.skipif(sys.version_info < (3, 15), reason="older versions refuse such timeouts")
 @pytest.mark.parametrize("seconds", [Decimal("0.25"), Fraction(1, 4)], ids=repr)
 @pytest.mark.parametrize("name", WAITS)
 def test_a_timeout_may_be_any_real_number(run_in_host, name, seconds):

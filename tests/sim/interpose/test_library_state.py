@@ -4,7 +4,6 @@ import asyncio
 import logging
 import os
 import ssl
-import sys
 import time
 import uuid
 from importlib import import_module
@@ -15,12 +14,8 @@ import pytest
 from killpoint import Inject, Scenario, Schedule, faults
 from killpoint.sim.session import run
 
-TIMESTAMPS = {name: getattr(uuid, name) for name in ("uuid1", "uuid6", "uuid7") if hasattr(uuid, name)}
+TIMESTAMPS = {name: getattr(uuid, name) for name in ("uuid1", "uuid6", "uuid7")}
 """The functions, stored where no search for imported names finds them."""
-
-
-def since(minor):
-    return pytest.mark.skipif(sys.version_info < (3, minor), reason=f"needs Python 3.{minor}")
 
 
 def collect(probe, *actions):
@@ -71,7 +66,6 @@ def test_the_random_bytes_of_ssl_repeat():
     assert first != second
 
 
-@since(12)
 def test_a_handler_is_found_by_name_only_in_its_host():
     def probe(_host):
         handler = logging.NullHandler()
@@ -82,7 +76,6 @@ def test_a_handler_is_found_by_name_only_in_its_host():
     assert collect(probe) == [True, True]
 
 
-@since(12)
 def test_eager_tasks_are_numbered_by_their_host():
     async def main():
         asyncio.get_running_loop().set_task_factory(asyncio.eager_task_factory)
@@ -91,7 +84,6 @@ def test_eager_tasks_are_numbered_by_their_host():
     assert collect(lambda _host: asyncio.run(main())) == ["Task-2", "Task-2"]
 
 
-@since(14)
 def test_reloading_the_environment_keeps_the_hosts_variables():
     def probe(host):
         os.environ["OWNER"] = host.name
@@ -101,7 +93,6 @@ def test_reloading_the_environment_keeps_the_hosts_variables():
     assert collect(probe) == ["a", "b"]
 
 
-@since(14)
 def test_a_path_can_be_copied():
     def probe(host):
         Path("original").write_text(host.name)
@@ -110,7 +101,6 @@ def test_a_path_can_be_copied():
     assert collect(probe) == ["a", "b"]
 
 
-@since(14)
 def test_a_subinterpreter_is_refused():
     interpreters = import_module("concurrent.interpreters")
 

@@ -354,7 +354,7 @@ def test_connections_may_break_but_never_corrupt_data(seed):
                             if len(answer) < len(message):
                                 break
                             host.observe(echoed=number)
-            except (OSError, trio.BrokenResourceError, trio.TooSlowError):
+            except OSError, trio.BrokenResourceError, trio.TooSlowError:
                 await trio.sleep(0.05)
 
     def run():

@@ -17,8 +17,6 @@ PROGRAMS = 40 if os.environ.get("NIGHTLY") else 3
 @pytest.mark.parametrize("carrier", ["greenlet", "real"])
 @pytest.mark.parametrize("core", ["ctrace", "pytrace", "sysmon"])
 def test_coverage_reports_the_lines_that_generated_programs_ran(core, carrier, tmp_path):
-    if core == "sysmon" and sys.version_info < (3, 12):
-        pytest.skip("sysmon needs Python 3.12")
     command = [sys.executable, "-W", "error", Path(__file__).with_name("measured_threads.py"), tmp_path, core, str(PROGRAMS)]
     result = subprocess.run(command, env=os.environ | {"KILLPOINT_THREADS": carrier}, capture_output=True, text=True, check=False)
     assert (result.returncode, result.stderr) == (0, "")

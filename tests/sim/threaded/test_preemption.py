@@ -132,20 +132,6 @@ def test_a_world_that_is_run_from_a_debuggers_prompt_is_preempted_too(failure):
     assert digests == [failure.digest]
 
 
-def test_a_debugger_that_takes_over_on_python_3_11_causes_a_warning(capfd):
-    def main(host):
-        threading.Thread(target=sys.settrace, args=(None,)).start()
-        threading.Event().wait()
-
-    class Debugged(Racy):
-        hosts = {"srv": main}
-
-    before = sys.gettrace()
-    run(NOISY[0], Debugged)
-    sys.settrace(before)
-    assert ("this run may differ" in capfd.readouterr().err) == (sys.version_info < (3, 12))
-
-
 @pytest.mark.medium
 def test_the_watchdog_interrupts_an_endless_loop_whose_lines_are_traced(monkeypatch):
     def main(host):

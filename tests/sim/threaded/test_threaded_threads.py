@@ -3,7 +3,6 @@
 import os
 import select
 import signal
-import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -155,7 +154,7 @@ def test_replaced_functions_stay_plain_functions_as_class_attributes(simulate):
         assert holder.lock().acquire()
         assert holder.ident() == get_ident()
         assert (holder.listdir("/var/tmp"), len(holder.pipe())) == ([], 2)
-        assert sys.version_info < (3, 13) or isinstance(holder.lock(), threading.Lock | None)
+        assert isinstance(holder.lock(), threading.Lock | None)
 
     simulate(main)
 
@@ -244,10 +243,9 @@ def test_nothing_stays_patched_or_running_after_a_world(simulate):
     assert not [thread for thread in threading.enumerate() if thread.name == "killpoint simulated thread"]
 
 
-def test_an_unknown_python_is_not_probed_and_gets_real_threads(monkeypatch):
+def test_an_unknown_layout_of_thread_states_gets_real_threads(monkeypatch):
     monkeypatch.delenv("KILLPOINT_THREADS", raising=False)
-    monkeypatch.setattr(thread_state, "_WORDS", 0)
-    monkeypatch.setattr(thread_state, "state_words", None)
+    monkeypatch.setattr(thread_state, "_WORDS", 1)
     monkeypatch.setattr(carriers, "_greenlets_work", carriers._greenlets_work.__wrapped__)
     monkeypatch.setattr(carriers.GreenletCarrier, "slots", ())
     assert carriers.choose_carrier() is carriers.RealCarrier

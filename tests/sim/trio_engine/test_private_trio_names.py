@@ -15,12 +15,10 @@ from trio import _file_io, _highlevel_serve_listeners, _path, _socket, _threads,
 from trio._core import _asyncgens, _entry_queue, _instrumentation, _ki, _parking_lot, _run, _thread_cache, _traps
 
 from killpoint.sim import trio_engine
-from killpoint.sim.base.trio_versions import NEWEST_TRIO
 from killpoint.sim.interpose.network import trio_sockets as sockets
 
 SOURCES = [*sorted(Path(trio_engine.__file__).resolve().parent.glob("*.py")), Path(sockets.__file__).resolve()]
 PROJECT = Path(__file__).resolve().parents[3]
-VERSION = tuple(map(int, trio.__version__.split(".")[:2]))
 
 
 def a_run():
@@ -53,8 +51,8 @@ def fields(kind, *names):
 
 
 def has_changed(part, known):
-    """Compare the source with the hash of the newest supported version.  Older releases differ, but cannot change any more."""
-    return VERSION >= NEWEST_TRIO and sha256(inspect.getsource(inspect.unwrap(part)).encode()).hexdigest()[:16] != known
+    """Compare the source with the hash of the supported version."""
+    return sha256(inspect.getsource(inspect.unwrap(part)).encode()).hexdigest()[:16] != known
 
 
 CANARIES = {
@@ -116,7 +114,7 @@ CANARIES = {
         _run.CancelScope, "_deadline", "_registered_deadline", "_cancel_called"
     ),
     "the reasons of cancellations, since 0.31": lambda: (
-        VERSION >= (0, 31) and (has_changed(_run.CancelScope._cancel, "07b44d5b799d1de6") or fields(_run.CancelReason, "source"))
+        has_changed(_run.CancelScope._cancel, "07b44d5b799d1de6") or fields(_run.CancelReason, "source")
     ),
     "cancel scopes, to the letter, since scopes.py and OrderedDeadlines.expire do what they do": lambda: [
         part.__qualname__

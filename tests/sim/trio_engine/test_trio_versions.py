@@ -1,4 +1,4 @@
-"""The simulator accepts the declared range of trio, and names it when it refuses another version."""
+"""The simulator accepts the declared version of trio, and names it when it refuses another version."""
 
 import os
 import subprocess
@@ -10,12 +10,12 @@ import pytest
 import trio
 
 from killpoint.sim.base.platform import UnsupportedPlatformError
-from killpoint.sim.base.trio_versions import NEWEST_TRIO, OLDEST_TRIO, require_trio
+from killpoint.sim.base.trio_versions import TRIO, require_trio
 
 ROOT = Path(__file__).resolve().parents[3]
-OLDEST, NEWEST = OLDEST_TRIO[1], NEWEST_TRIO[1]
-RANGE = f"0.{OLDEST} to 0.{NEWEST}"
-REFUSAL = f"the simulator needs trio {RANGE}, and this is trio 9.0.0: run `pip install"
+MINOR = TRIO[1]
+VERSION = f"0.{MINOR}"
+REFUSAL = f"the simulator needs trio {VERSION}, and this is trio 9.0.0: run `pip install"
 
 # A sitecustomize module.  The refusal must come before any use of a private name.
 FUTURE_TRIO = """
@@ -43,22 +43,22 @@ def run_python(tmp_path):
     return run
 
 
-def test_the_package_and_the_manual_state_the_accepted_range():
+def test_the_package_and_the_manual_state_the_accepted_version():
     project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
-    assert f"trio>=0.{OLDEST},<0.{NEWEST + 1}" in project["dependencies"]
-    assert f"| trio | {RANGE}" in (ROOT / "docs/reference/compatibility.md").read_text(encoding="utf-8")
+    assert f"trio>=0.{MINOR},<0.{MINOR + 1}" in project["dependencies"]
+    assert f"| trio | {VERSION}" in (ROOT / "docs/reference/compatibility.md").read_text(encoding="utf-8")
 
 
-@pytest.mark.parametrize("version", [f"0.{OLDEST}.0", f"0.{NEWEST}.9", f"0.{NEWEST}.0+dev"])
-def test_both_ends_are_accepted(monkeypatch, version):
+@pytest.mark.parametrize("version", [f"0.{MINOR}.0", f"0.{MINOR}.9", f"0.{MINOR}.0+dev"])
+def test_every_patch_release_is_accepted(monkeypatch, version):
     monkeypatch.setattr(trio, "__version__", version)
     require_trio()
 
 
-@pytest.mark.parametrize("version", [f"0.{OLDEST - 1}.9", f"0.{NEWEST + 1}.0rc1", f"1.{NEWEST}.0", "0.3.0", "unknown"])
+@pytest.mark.parametrize("version", [f"0.{MINOR - 1}.9", f"0.{MINOR + 1}.0rc1", f"1.{MINOR}.0", "0.3.0", "unknown"])
 def test_any_other_version_is_refused(monkeypatch, version):
     monkeypatch.setattr(trio, "__version__", version)
-    with pytest.raises(UnsupportedPlatformError, match=f"needs trio {RANGE}, and this is trio {version}:"):
+    with pytest.raises(UnsupportedPlatformError, match=f"needs trio {VERSION}, and this is trio {version}:"):
         require_trio()
 
 
@@ -77,13 +77,13 @@ def test_the_command_refuses_to_simulate_but_checks_a_history(run_python, tmp_pa
 @pytest.mark.smoke
 @pytest.mark.slow
 @pytest.mark.parametrize("statement", ["from killpoint import Scenario", "import killpoint.sim.interpose.network.trio_sockets"])
-def test_importing_the_simulator_names_the_range(run_python, statement):
+def test_importing_the_simulator_names_the_version(run_python, statement):
     assert REFUSAL in run_python("-c", statement).stderr
 
 
 @pytest.mark.smoke
 @pytest.mark.slow
-def test_pytest_names_the_range_only_if_a_test_needs_the_simulator(run_python, tmp_path):
+def test_pytest_names_the_version_only_if_a_test_needs_the_simulator(run_python, tmp_path):
     (tmp_path / "test_plain.py").write_text("def test_plain(): pass")
     (tmp_path / "test_marked.py").write_text(MARKED)
     done = run_python("-m", "pytest")

@@ -9,7 +9,7 @@ from types import CellType, CodeType, FrameType, GetSetDescriptorType, MemberDes
 from typing import Any, NamedTuple
 
 from ....properties._secrets.masking import note_hidden
-from ....sim.cpython.operands import EMPTY, is_borrowed, read_slot, write_back_locals
+from ....sim.cpython.operands import EMPTY, is_borrowed, read_slot
 from ....sim.processes.guest.killpoint_hiding import Hiding, find_hiding
 from ..recording import get_bases, get_module, get_namespace, get_type_name
 from .standard_types import read_content
@@ -119,7 +119,6 @@ class Place(NamedTuple):
             self.owner[self.name] = value
         else:
             self.owner.f_locals[self.name] = value
-            write_back_locals(self.owner)
 
 
 class Scope:

@@ -16,7 +16,6 @@ from ....properties._secrets.secret_patterns import MASK, is_key_ring, is_secret
 from ....properties.rendering import is_unreadable, render_bytes
 from ....report.formatting import clean, short
 from ....sim.cpython.operands import EMPTY
-from ....sim.state import FROZEN_DICTS
 from .places import Layouts
 from .standard_types import BUFFERS, QUEUES, WRAPPERS, format_standard, read_content
 
@@ -40,7 +39,7 @@ _LEAVES = "constant", "opaque", "omitted"
 _DEPTH = 5
 _LONGEST_TEXT = 4096
 _SCALARS = frozenset(map(id, (type(None), bool, int, float, str, bytes)))
-_CONTAINERS: tuple[Any, ...] = dict, list, tuple, set, frozenset, deque, *FROZEN_DICTS
+_CONTAINERS: tuple[Any, ...] = dict, list, tuple, set, frozenset, deque, frozendict
 _DRIVERS = {"redis", "valkey", "psycopg", "psycopg2", "asyncpg", "pg8000", "celery", "kombu", "vine"}
 _DRIVERS |= {"httpx", "httpcore", "h11", "requests", "urllib3"}
 """The packages whose traffic is decoded.  Their variables add only buffers, handshakes and passwords."""
@@ -170,7 +169,7 @@ class Copier:
         self.omitted += depth < 0
         if depth < 0 or not self._admit(size):
             return Node("omitted", f"<{base.__name__} of {size}>")
-        if base is dict or base in FROZEN_DICTS:
+        if base is dict or base is frozendict:
             entries = self._list_entries(value) if base is dict else base.items(value)
             return Node("dict", "", tuple([(self.copy(key, depth - 1), self.copy(each, depth - 1)) for key, each in entries]))
         items = [self.copy(each, depth - 1) for each in base.__iter__(value)]

@@ -173,7 +173,7 @@ def index_statements(source: str) -> dict[int, Statement]:
     try:
         with warnings.catch_warnings(action="ignore"):
             _add_statements(ast.parse(source), _Function(), index, in_loop=False, in_cleanup=False)
-    except (SyntaxError, ValueError):
+    except SyntaxError, ValueError:
         return {}
     return index
 

@@ -7,7 +7,6 @@ from types import CoroutineType, FrameType
 
 import trio
 
-from ....sim.base.trio_versions import in_trio_task
 from ....sim.cpython.operands import read_slot
 from ....sim.threaded import SimThread, find_host_thread, here
 from ...objects.identities import Identities
@@ -37,7 +36,7 @@ class Actors:
             worker = find_host_thread()
             if worker is not None:
                 return self.find(worker)
-            return self.find(trio.lowlevel.current_task()) if in_trio_task() else None
+            return self.find(trio.lowlevel.current_task()) if trio.lowlevel.in_trio_task() else None
         loop = asyncio._get_running_loop()
         task = None if loop is None else asyncio.current_task(loop)
         if task is None:

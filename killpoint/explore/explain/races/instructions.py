@@ -1,7 +1,4 @@
-"""Call a listener before each instruction of the observed files, beside the line events that preempt threads.
-
-From Python 3.12 on this uses a `sys.monitoring` tool.  On Python 3.11 it uses a trace function, to which the preempting one forwards.
-"""
+"""Call a listener before each instruction of the observed files, beside the line events that preempt threads."""
 
 from __future__ import annotations
 
@@ -40,8 +37,9 @@ class Listener(Protocol):
 
 
 @contextmanager
-def _monitor(listener: Listener) -> Iterator[None]:
-    monitoring: Any = vars(sys)["monitoring"]
+def watch_instructions(listener: Listener) -> Iterator[None]:
+    """Send the events of all threads to `listener` inside the block.  Raise `NoToolError` if `sys.monitoring` has no two free ids."""
+    monitoring = sys.monitoring
     events = monitoring.events
     free = [number for number in _TOOL_IDS if monitoring.get_tool(number) is None]
     if len(free) < 2:
@@ -64,7 +62,12 @@ def _monitor(listener: Listener) -> Iterator[None]:
         if id(code) in watched:
             listener.fail(sys._getframe(1), type(error))
 
-    callbacks = {events.PY_START: start, events.PY_RESUME: start, events.INSTRUCTION: execute, events.RAISE: fail}
+    callbacks: dict[int, Callable[..., None]] = {
+        events.PY_START: start,
+        events.PY_RESUME: start,
+        events.INSTRUCTION: execute,
+        events.RAISE: fail,
+    }
     monitoring.use_tool_id(tool, "killpoint races")
     monitoring.use_tool_id(idle_tool, "killpoint races")
     try:
@@ -84,27 +87,6 @@ def _monitor(listener: Listener) -> Iterator[None]:
 
 
 @contextmanager
-def _trace(listener: Listener) -> Iterator[None]:
-    def start(frame: FrameType, _event: str, _argument: object) -> Any:
-        listener.enter(frame)
-        if not is_observed(frame.f_code.co_filename):
-            return None
-        frame.f_trace_opcodes = True
-        return execute
-
-    def execute(frame: FrameType, event: str, argument: Any) -> Any:
-        if event == "opcode":
-            listener.execute(frame, frame.f_lasti)
-        elif event == "exception":
-            listener.fail(frame, argument[0])
-        return execute
-
-    vars(execute)["wants_opcodes"] = True  # the preempting trace function keeps these events from debuggers
-    with trace_all_threads(start):
-        yield
-
-
-@contextmanager
 def trace_all_threads(start: Callable[[FrameType, str, Any], Any]) -> Iterator[None]:
     """Make `start` the trace function of this thread and of the hosts' threads inside the block."""
     outer = sys.gettrace(), RealCarrier.trace, HostThread.trace
@@ -115,9 +97,3 @@ def trace_all_threads(start: Callable[[FrameType, str, Any], Any]) -> Iterator[N
     finally:
         sys.settrace(outer[0])
         RealCarrier.trace, HostThread.trace = outer[1:]
-
-
-if sys.version_info >= (3, 12):
-    watch_instructions = _monitor
-else:
-    watch_instructions = _trace

@@ -72,5 +72,5 @@ def _parse_target(code: CodeType, instruction: Instruction) -> ast.expr | None:
     lines[0] = lines[0][start:]
     try:
         return ast.parse(b"(" + b"".join(lines) + b")", mode="eval").body
-    except (SyntaxError, ValueError):
+    except SyntaxError, ValueError:
         return None

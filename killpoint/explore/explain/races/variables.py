@@ -28,7 +28,7 @@ from typing import Any, NamedTuple
 
 from ....sim.base.frames import is_simulator
 from ....sim.cpython.bytecode import Instruction
-from ....sim.cpython.opcodes import FIRST_OF_CALL, ITERATOR_SLOTS, TRUTH_TESTS
+from ....sim.cpython.opcodes import TRUTH_TESTS
 from ....sim.cpython.operands import EMPTY, read_slot
 from ....sim.interpose.inspection import is_lock
 from ...objects.identities import Identities
@@ -71,16 +71,15 @@ class VariableFinder:
     def __init__(self) -> None:
         self._identities = Identities()
         self._finders: dict[str, Callable[[FrameType, Instruction], list[Use]]] = {
-            **dict.fromkeys(("LOAD_ATTR", "LOAD_METHOD", "STORE_ATTR", "DELETE_ATTR"), self._find_attribute),
+            **dict.fromkeys(("LOAD_ATTR", "STORE_ATTR", "DELETE_ATTR"), self._find_attribute),
             **dict.fromkeys(("LOAD_GLOBAL", "STORE_GLOBAL", "DELETE_GLOBAL"), self._find_global),
             **dict.fromkeys(("LOAD_DEREF", "STORE_DEREF", "DELETE_DEREF"), self._find_cell),
             **dict.fromkeys(("BINARY_SUBSCR", "STORE_SUBSCR", "DELETE_SUBSCR"), self._find_item),
             **dict.fromkeys((*TRUTH_TESTS, "GET_ITER"), self._find_tested),
-            "BEFORE_WITH": self._find_entered,
             "COMPARE_OP": self._find_compared,
             "CONTAINS_OP": self._find_member,
             "FOR_ITER": self._find_iterated,
-            FIRST_OF_CALL: self._find_called,
+            "CALL": self._find_called,
         }
 
     def find(self, frame: FrameType, instruction: Instruction) -> list[Use]:
@@ -137,10 +136,6 @@ class VariableFinder:
             return self._use_item(container, read_slot(frame, instruction.top - 2), writes=False)
         return self._read_whole(container)
 
-    def _find_entered(self, frame: FrameType, instruction: Instruction) -> list[Use]:
-        manager = read_slot(frame, instruction.top - 1)
-        return [self._use(manager, LOCK, writes=True)] if is_lock(manager) else []
-
     def _find_tested(self, frame: FrameType, instruction: Instruction) -> list[Use]:
         return self._read_whole(read_slot(frame, instruction.top - 1))
 
@@ -149,7 +144,7 @@ class VariableFinder:
         return self._read_whole(left) + self._read_whole(right)
 
     def _find_iterated(self, frame: FrameType, instruction: Instruction) -> list[Use]:
-        iterator = read_slot(frame, instruction.top - ITERATOR_SLOTS)
+        iterator = read_slot(frame, instruction.top - 2)  # an iterator and nothing, or a sequence and an index
         if type(iterator) is list:
             return self._read_whole(iterator)
         if not _is_one_of(type(iterator), _ITERATORS):
@@ -158,7 +153,7 @@ class VariableFinder:
         return self._read_whole(containers[0]) if len(containers) == 1 else []
 
     def _find_called(self, frame: FrameType, instruction: Instruction) -> list[Use]:
-        # The two slots below the arguments hold a method and its object, or a function and nothing, in an order that depends on the version.
+        # The two slots below the arguments hold a method and its object, or a function and nothing.
         first = instruction.top - instruction.argument - 2
         slots = [read_slot(frame, slot) for slot in range(first, min(first + 3, instruction.top))]
         function: Any

@@ -97,7 +97,7 @@ class Causes:
             TcpConnection.receive: partial(self._await_result, self._on_read),
             DatagramSocket.receive_message: partial(self._await_result, self._on_datagram),
             SimThread.__init__: self._on_new_thread,
-            # From Python 3.12 on, a pool's thread takes jobs with `SimpleQueue.get_nowait`, which has no frame.
+            # A pool's thread takes jobs with `SimpleQueue.get_nowait`, which has no frame.
             _WorkItem.__init__: self._on_new_job,
             _WorkItem.run: self._on_job,
             asyncio.Handle._run: self._on_callback,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import KW_ONLY, dataclass, field
 from math import inf
-from typing import Literal, TypeVar
+from typing import Literal
 
 from ....report.failures.story import SourceLine
 from ....sim.record import Record
@@ -56,9 +56,6 @@ class Event:
         return causes
 
 
-_Kind = TypeVar("_Kind", bound=Event)
-
-
 @dataclass(eq=False, slots=True, kw_only=True)
 class _Parent(Event):
     children: list[Event] = field(default_factory=list)
@@ -72,7 +69,7 @@ class _Parent(Event):
             if isinstance(step, Part):
                 pending += reversed(step.children)
 
-    def select(self, kind: type[_Kind]) -> list[_Kind]:
+    def select[Kind: Event](self, kind: type[Kind]) -> list[Kind]:
         """Return the steps of one type."""
         return [step for step in self.walk() if isinstance(step, kind)]
 
@@ -219,7 +216,7 @@ class Table:
             event.position = len(self.events)
             self.events.append(event)
 
-    def select(self, kind: type[_Kind]) -> list[_Kind]:
+    def select[Kind: Event](self, kind: type[Kind]) -> list[Kind]:
         """Return the events of one type."""
         return [event for event in self.events if isinstance(event, kind)]
 

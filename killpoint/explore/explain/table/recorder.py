@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 from ....report.answers.rows import Answer, AnswerRow
 from ....report.formatting import seconds
@@ -21,8 +21,6 @@ from .processes import ProcessEvents
 from .values import Values
 
 __all__ = ["Recorder"]
-
-_Kind = TypeVar("_Kind", bound=Event)
 
 
 class Recorder(Listener):
@@ -44,13 +42,13 @@ class Recorder(Listener):
         self.table.probes = ObservedTrace(world, self.tracer)
         world.event_log.trace_probes_to(self.table.probes)
 
-    def stamp(self, event: _Kind, host: str) -> _Kind:
+    def stamp[Kind: Event](self, event: Kind, host: str) -> Kind:
         """Give an event the current time, and the cause for which a host works."""
         world = self.tracer.world
         event.host, event.time, event.index, event.cause = host, world.now, world.event_log.index, self.causes.find_cause(host)
         return event
 
-    def add(self, event: _Kind, host: str) -> _Kind:
+    def add[Kind: Event](self, event: Kind, host: str) -> Kind:
         """Add an event that happens on a host now."""
         self.table.add(self.stamp(event, host))
         return event

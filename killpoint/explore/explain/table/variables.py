@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass
 from types import FrameType, TracebackType
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from ....sim.cpython.operands import EMPTY
 from ....sim.recording.trace import TraceEvent
@@ -22,7 +22,6 @@ from .recorder import Recorder
 
 __all__ = ["Variables"]
 
-_Kind = TypeVar("_Kind", bound=Event)
 
 _LINE_WORK, _VARIABLE_WORK, _FRAME_WORK = 2, 5, 2
 
@@ -199,7 +198,7 @@ class Variables(Listener):
         condition = statement.text if statement.body or unchanged else ""
         self._add(Decision(condition, self._copier.copy(outcome), operands, key, unchanged), frame, statement)
 
-    def _add(self, event: _Kind, frame: FrameType, statement: Statement) -> _Kind:
+    def _add[Kind: Event](self, event: Kind, frame: FrameType, statement: Statement) -> Kind:
         event.stack, _ = self._tracer.list_stack(frame, statement.line)
         self._copier.work += _VARIABLE_WORK + _FRAME_WORK * len(event.stack)
         return self._recorder.add(event, self._tracer.world.running.name)

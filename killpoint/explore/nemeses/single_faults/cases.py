@@ -7,7 +7,7 @@ from enum import Enum, auto
 from itertools import accumulate, zip_longest
 from math import inf
 from random import Random
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from ....sim.fault import Cast, Fault, vary_fault
 from ....sim.faults import (
@@ -45,7 +45,6 @@ __all__ = [
     "widen_partition",
 ]
 
-_T = TypeVar("_T")
 
 OUTAGE_SECONDS = 120.0
 """The length of a long outage.  Most leases, sessions and heartbeat timeouts last a minute or less."""
@@ -273,6 +272,6 @@ def spread_costly(cases: Sequence[Case]) -> list[Case]:
     return [case for _, case in sorted(ends, key=lambda end: end[0])]
 
 
-def interleave(rows: Iterable[Sequence[_T]]) -> list[_T]:
+def interleave[T](rows: Iterable[Sequence[T]]) -> list[T]:
     """Return the first item of each row, then the second of each, and so on."""
     return [item for column in zip_longest(*rows) for item in column if item is not None]

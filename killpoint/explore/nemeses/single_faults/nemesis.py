@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from contextlib import closing
 from math import prod
 from random import Random
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 from weakref import WeakKeyDictionary
 
 from ....sim.faults import Kill, Partition, PowerLoss
@@ -29,7 +29,6 @@ from .survey import Survey
 
 __all__ = ["Listing", "estimate_case", "extend_list", "first_start", "guess_impaired", "list_cases", "single_faults"]
 
-_T = TypeVar("_T")
 
 _WITHOUT_LOAD, _EARLY_CASES = -1, 12
 """The key of the survey without a load, and the number of its further cases that an application tries before the whole survey."""
@@ -138,7 +137,7 @@ def extend_list(ctx: Context, place: float) -> Listing:
     return whole
 
 
-def _list_distinct(values: Sequence[_T]) -> list[_T]:
+def _list_distinct[T](values: Sequence[T]) -> list[T]:
     """Return each value of a setting once.  Cases are counted by their names, which contain the value's `repr`."""
     return list({repr(value): value for value in values}.values())
 

@@ -13,7 +13,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Generator, Iterator, Sequence
 from contextlib import nullcontext
-from typing import TypeAlias
 
 from ....explore.nemeses.director.calls import divide_operations
 from ....explore.nemeses.single_faults.cases import OUTAGE_SECONDS, interleave
@@ -35,7 +34,7 @@ __all__ = ["AimedSteps"]
 
 __tracebackhide__ = True  # pytest shows the user's frames only
 
-_Steps: TypeAlias = Iterator[Shares | GivenStep]
+type _Steps = Iterator[Shares | GivenStep]
 
 _TICK = 1e-5
 """The seconds by which a wait passes an event, so that it includes the event's instant."""
@@ -70,7 +69,7 @@ class AimedSteps:
         self.digits = digits if attempt.survey is None else attempt.survey.digits
         self._is_repeating = attempt.survey is not None
         self._first_choice = len(list_choices())
-        self._steps: Generator[Shares | GivenStep, None, None] | None = None
+        self._steps: Generator[Shares | GivenStep] | None = None
         self._watch: AimSurvey | None = None
         self._position = 0
         self._rule = ""
@@ -112,7 +111,7 @@ class AimedSteps:
         """Return the finished run with the names of the aims."""
         return label_attempt(record, self._attempt, self._action)
 
-    def _list_steps(self) -> Generator[Shares | GivenStep, None, None]:
+    def _list_steps(self) -> Generator[Shares | GivenStep]:
         aim, survey = self._attempt.aim, self._attempt.survey
         if survey is None:
             yield from self._make_survey()

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Hashable, Sequence
 from enum import Enum, auto
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from ....explore.nemeses.single_faults.call_sites import CallSite
 from ....sim.fault import Fault
@@ -20,7 +20,7 @@ from ...hypothesis_adapter.rules import GivenStep, Shares
 
 __all__ = ["Aim", "AimChooser", "AimKind", "Attempt", "Choices", "Hit", "Survey", "SurveyStep"]
 
-Choices: TypeAlias = tuple[object, ...]
+type Choices = tuple[object, ...]
 
 _SURVEY_STEPS = (15, 15, 28)
 """The steps of the surveys, in turn.  The long one reaches the points behind thresholds, and leaves a fault 20 of Hypothesis's 50 steps."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from inspect import isasyncgen, isasyncgenfunction, iscoroutine, iscoroutinefunction, unwrap
-from typing import Any, TypeVar
+from typing import Any
 
 from hypothesis.stateful import RuleBasedStateMachine
 
@@ -28,15 +28,12 @@ GENERATED = "killpoint_generated"
 _PACKAGE = "killpoint.testing.machines."
 _ANNOTATORS = ("__annotate__", "__annotate_func__")
 
-F = TypeVar("F", bound=Callable[..., object])
-T = TypeVar("T")
-
 
 class AsyncMemberError(ScenarioError):
     """A rule, an invariant or `teardown` is a coroutine function.  That says nothing about the system, so no run is saved."""
 
 
-def removable(method: F) -> F | Any:
+def removable[F: Callable[..., object]](method: F) -> F | Any:
     """Return a standard rule's method unchanged.  Type checkers then let a subclass set it to None, and still check its calls."""
     return method
 
@@ -46,7 +43,7 @@ def is_users(member: Callable[..., Any]) -> bool:
     return not (member.__module__ or "").startswith(_PACKAGE)
 
 
-def refuse_coroutine(method: Callable[..., Any], result: T) -> T:
+def refuse_coroutine[T](method: Callable[..., Any], result: T) -> T:
     """Return the result of a user's method.  Raise AsyncMemberError if the call has not run its body.
 
     The result decides and not the definition, because a decorator may run the coroutine.
@@ -71,7 +68,7 @@ def keeps_rule(kind: type, name: str) -> bool:
 
 
 def list_member_names(kind: type) -> list[str]:
-    """Return the names that a class itself defines.  Leave out those of its annotations, which look like methods since Python 3.14."""
+    """Return the names that a class itself defines.  Leave out those of its annotations, which look like methods."""
     return [name for name in vars(kind) if name not in _ANNOTATORS]
 
 

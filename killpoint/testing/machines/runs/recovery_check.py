@@ -50,7 +50,7 @@ class RecoveryCheck:
         try:
             with self._cluster._kp_read_only():
                 invariant.check(self._machine)
-        except (ReadOnlyAction, HypothesisException):
+        except ReadOnlyAction, HypothesisException:
             self._log.acting.add(name)
         except BaseException as error:
             if not is_failure(error):

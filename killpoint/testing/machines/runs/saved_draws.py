@@ -98,5 +98,5 @@ def _parse(text: str) -> Any:
     """Return the value of a literal.  No code is run."""
     try:
         return float(text) if text in ("nan", "inf", "-inf") else literal_eval(text)
-    except (ValueError, TypeError, SyntaxError, MemoryError, RecursionError):
+    except ValueError, TypeError, SyntaxError, MemoryError, RecursionError:
         raise StaleStepsError(f"the saved value {text[:40]!r} is not a literal") from None

@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from math import inf
 from random import Random
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from hypothesis import reject
 from hypothesis import strategies as st
@@ -46,7 +46,7 @@ __all__ = [
     "schedule_parts",
 ]
 
-Injection: TypeAlias = tuple[Fault, Boundary | None]
+type Injection = tuple[Fault, Boundary | None]
 """A fault and the event that it waits for."""
 
 SEEDS = st.integers(0, 2**16)

@@ -69,7 +69,7 @@ class Relays:
                         if link in self.rates:
                             await trio.sleep(len(data) / self.rates[link])
                         await sink.send_all(data)
-                except (trio.BrokenResourceError, trio.ClosedResourceError):
+                except trio.BrokenResourceError, trio.ClosedResourceError:
                     pass
                 nursery.cancel_scope.cancel()
 
