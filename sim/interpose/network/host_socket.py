@@ -27,6 +27,7 @@ from ...kernel.stack import NetworkStack
 from ...kernel.stream_socket import StreamSocket
 from ...threaded.buffered import SharedPair, SharedReader, SharedWriter
 from .. import current as running
+from ..packages.waitress_select import adapt_waitress
 
 __all__ = ["REAL_SOCKET", "HostSocket", "SocketHandle", "as_bytes", "create_socket", "make_file", "split_type", "writable_view"]
 
@@ -386,6 +387,7 @@ class HostSocket(REAL_SOCKET):
 
     def listen(self, backlog: int = 128, /) -> None:
         """Accept connections from now on."""
+        adapt_waitress()
         self._simulated.enter().listen(check_int(backlog))
 
     def accept(self) -> tuple[HostSocket, Any]:

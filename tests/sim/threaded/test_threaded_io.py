@@ -122,3 +122,4 @@ def test_flask_on_waitress_answers_requests_and_aiohttp(simulate):
 
     world = simulate(lambda host: waitress.serve(app, port=8000), blocking, awaiting, loop="asyncio")
     assert [world.machines[name].observed for name in ("n2", "n3")] == [{"by": "waitress"}] * 2
+    assert waitress.server.BaseWSGIServer._uses_select.__module__ == "waitress.server"
