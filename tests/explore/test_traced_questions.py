@@ -168,7 +168,7 @@ def test_an_except_that_did_not_match_differs_from_one_that_raised_again_or_ende
     assert list_path(error) == [
         ("not matched at", "except KeyError:"),
         ("raised again at", "except ValueError:"),
-        ("caught at", "except (OSError, ValueError):"),
+        ("caught at", "except OSError, ValueError:"),
     ]
     assert list_path(ask("errors", since=0)[1]) == [("suppressed at", "with suppress(KeyError):")]
     assert ask("calls", "parse")[0].result.startswith("ValueError(")

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import errno
 import mmap
+import sys
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Self
@@ -127,16 +128,18 @@ class HostMap(mmap.mmap):
             if size and is_syncing:
                 self._file.sync_range(self._mapping.offset + offset, size)
 
-    def resize(self, newsize: int) -> None:
-        """Change the length of the map and of the file."""
-        if not (self._shared and self._mapping.writable):
-            raise TypeError("mmap can't resize a readonly or copy-on-write memory map.")
-        if newsize < 0:
-            raise ValueError("new size out of range")
-        super().resize(len(self))  # raises if the buffer is in use
-        self._file.truncate(self._mapping.offset + newsize)
-        super().resize(newsize)
-        self._mapping.refresh(self._mapping.offset, self._mapping.offset + newsize)
+    if sys.platform == "linux":
+
+        def resize(self, newsize: int) -> None:
+            """Change the length of the map and of the file."""
+            if not (self._shared and self._mapping.writable):
+                raise TypeError("mmap can't resize a readonly or copy-on-write memory map.")
+            if newsize < 0:
+                raise ValueError("new size out of range")
+            super().resize(len(self))  # raises if the buffer is in use
+            self._file.truncate(self._mapping.offset + newsize)
+            super().resize(newsize)
+            self._mapping.refresh(self._mapping.offset, self._mapping.offset + newsize)
 
     def madvise(self, *_: int | None) -> None:
         """Ignore the advice.  `MADV_DONTNEED` would erase anonymous memory."""

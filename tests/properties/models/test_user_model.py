@@ -275,6 +275,15 @@ def test_an_unusable_value_is_an_error(specification: Specification, value: Valu
     assert words in str(error.value)
 
 
+@pytest.fixture
+def without_collections():
+    """Keep the finalizers of other tests' garbage from running at the recursion limit."""
+    gc.disable()
+    yield
+    gc.enable()
+
+
+@pytest.mark.usefixtures("without_collections")
 @pytest.mark.parametrize("levels", [100, 1_000, 10_000])
 @pytest.mark.parametrize("specification", [Register(), Own()])
 def test_deeply_nested_values_give_a_verdict_or_a_clear_error(specification: Specification, levels: int) -> None:
