@@ -1,7 +1,5 @@
 """Tables of plain values.  A notebook displays them, `print` aligns them, and `to_pandas` converts them where pandas is installed."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from html import escape
 from typing import TYPE_CHECKING, Any, ClassVar, overload
@@ -60,7 +58,7 @@ class Table(Sequence[Mapping[str, Value]]):
     def __getitem__(self, index: int | slice) -> Mapping[str, Value] | Table:
         return Table(self._rows[index], self._answers, columns=self._columns) if isinstance(index, slice) else self._rows[index]
 
-    def to_pandas(self) -> DataFrame:
+    def to_pandas(self) -> "DataFrame":  # noqa: UP037  # `get_type_hints` can then be given the class
         """Return the table as a data frame.
 
         Raises:
@@ -122,7 +120,7 @@ class TupleTable[Item](tuple[Item, ...]):
         """Return the values of an item, in the order of `columns`."""
         raise NotImplementedError
 
-    def to_pandas(self) -> DataFrame:
+    def to_pandas(self) -> "DataFrame":  # noqa: UP037  # `get_type_hints` can then be given the class
         """Return the table as a data frame.
 
         Raises:

@@ -35,7 +35,7 @@ Other packages import only the following modules, and from each only the names t
 - To reach a host's data: `disk`, `disk.digest`, `disk.states`, `interpose.filesystem.host_files`, `servers.contents`, `state`,
   `scenario.file_view`, `state.reach`, `state.references`, `state.watch`.
 - To follow its threads and tasks: `engines`, `engines.debugging`, `engines.stacks`, `trio_engine`, `threaded`, `base.thread_observer`,
-  `base.trio_versions`, `interpose.current`, `interpose.inspection`, `interpose.process.signals`.
+  `interpose.current`, `interpose.inspection`, `interpose.process.signals`.
 - To find its source files: `apps.sources`, `base.hypothesis_constants`, `base.opened_files`, `base.origins`,
   `state.packages`, `trials.inputs`.
 - To inspect the running code: `engines.driving`, `engines.spins`.

@@ -8,8 +8,6 @@ The search is breadth first, so the path to a violation is as short as possible.
 whole states only for the frontier.
 """
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Callable, Iterable
 from itertools import islice

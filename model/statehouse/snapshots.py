@@ -304,7 +304,7 @@ class Snapshots:
 def _load_snapshot(path: Path, size: int, commit_ts: int) -> Records:
     if size <= READ_BYTES:
         return decode_snapshot(read_file(path), commit_ts)
-    with path.open("rb") as file:
+    with path.open("rb", buffering=0) as file:  # it is read in large parts
         return read_snapshot(file, commit_ts)
 
 

@@ -11,6 +11,7 @@ import ctypes
 import os
 import signal
 import sys
+import warnings
 from collections.abc import Callable
 from contextlib import suppress
 from multiprocessing.connection import Connection, Pipe
@@ -46,7 +47,11 @@ def _fork_without_handlers() -> int:
 
 def _fork() -> int:
     try:
-        return _fork_without_handlers() if _has_simulated_threads() else os.fork()
+        if _has_simulated_threads():
+            return _fork_without_handlers()
+        # Python warns of the threads of C libraries too.  Under `-W error` it would raise with the child already running.
+        with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
+            return os.fork()
     except Exception as error:
         raise ForkError(describe_user_error(error)) from error
 

@@ -162,6 +162,7 @@ def test_a_timed_machine_confirms_its_first_suspect_at_once(monkeypatch, has_rul
     assert max(turns) <= 1  # the first run of a machine with rules has no fault
 
 
+@pytest.mark.filterwarnings("ignore:This process .* is multi-threaded")
 def test_forked_workers_announce_their_suspects_once_in_all(monkeypatch, tmp_path):
     monkeypatch.setattr(suspicions, "QUIET", 0.0)
     log = tmp_path / "told"
