@@ -21,7 +21,7 @@ HEADER = "import asyncio, sys, threading, time\nfrom concurrent.futures import T
 MARKS = """
 import importlib, sys, threading
 from concurrent.futures import ThreadPoolExecutor
-ran, order, lock = set(), [], threading.RLock()
+ran, unwound, order, lock = set(), set(), [], threading.RLock()
 def find(module, name): return getattr(sys.modules[module], name)
 def spawn(function, daemon):
     thread = threading.Thread(target=function, daemon=daemon)
@@ -84,6 +84,9 @@ def run(modules, marks):
         with closing(Session(scenario, seed=seed, noise=Noise(tasks=0.3), judge=False, keep_noise=True)) as session:
             session.advance_to(0.02 * 4**seed)
             results.append((list(marks.order), list(map(repr, session.world.noise.kept))))
+            engine = session.world.machines["a"].engine
+            frames = (frame for thread in (engine.threads if engine else ()) for frame in thread.frames())
+            marks.unwound.update((frame.f_globals["__name__"], frame.f_lineno) for frame in frames)
     return results
 
 
@@ -106,7 +109,8 @@ def compare(folder, core, count):
         reported = {(Path(file).stem, line) for file in data.measured_files() for line in data.lines(file)}
         headers = {(module.__name__, line) for module in modules for line in list_headers(module)}
         result["missed"] += sorted(marks.ran - reported)
-        result["invented"] += sorted(reported - marks.ran - headers)
+        exits = marks.unwound if branch else set()  # coverage counts the line at which a frame ends, even if it has not begun
+        result["invented"] += sorted(reported - marks.ran - headers - exits)
         result["changed"] += [number] * (plain != measured)
         result["lines"] += len(marks.ran)
     return result
