@@ -122,7 +122,7 @@ def test_the_length_of_a_spin_does_not_depend_on_cached_bytecode(script):
             while time.monotonic() == start:
                 rounds += 1
             print(rounds)
-            assert os.path.exists(sys.modules.pop("fresh").__cached__)
+            assert os.path.exists(sys.modules.pop("fresh").__spec__.cached)
     """
     compiled, cached = printed(play({"a": script(source)}))
     assert compiled == cached

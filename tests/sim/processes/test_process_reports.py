@@ -86,7 +86,7 @@ def test_a_hang_names_the_lock_and_the_line_at_which_its_holder_was_killed(scrip
 
     source = """
         import multiprocessing, os, time
-        lock = multiprocessing.Lock()
+        lock = multiprocessing.get_context("fork").Lock()  # another start method adds a child that tracks it
         if os.fork() == 0:
             with lock:
                 time.sleep(0.2)
