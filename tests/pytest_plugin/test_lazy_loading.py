@@ -70,6 +70,7 @@ def test_refused(monkeypatch):
 """
 IMPORT_TWICE = """
 import sys
+import typing  # as pytest does: msgspec keeps the `ClassVar` of its first import
 from unittest import mock
 
 def simulate():
