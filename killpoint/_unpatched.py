@@ -81,7 +81,7 @@ class _UnpatchedLoader(Loader):
 
     def exec_module(self, module: ModuleType) -> None:
         assert module.__spec__ is not None
-        vars(module)["__loader__"] = module.__spec__.loader = self._real
+        module.__loader__ = module.__spec__.loader = self._real  # type: ignore[assignment]
         replaced = _list_replaced()
         fakes = [(namespace, name, namespace[name]) for namespace, name, _ in replaced]
         try:

@@ -44,7 +44,7 @@ class ScriptModule:
         module = sys.modules[self._name] = ModuleType(self._name)
         module.__file__, module.__package__ = str(self.file), self.package or None
         # Formatting a traceback warns about a module without a loader.
-        vars(module)["__loader__"] = loader = SourceFileLoader(self.full_name, str(self.file))
+        module.__loader__ = loader = SourceFileLoader(self.full_name, str(self.file))  # type: ignore[assignment]
         module.__spec__ = ModuleSpec(self.full_name, loader, origin=str(self.file))
         exec(self._code, vars(module))  # noqa: S102  # the user asked to run this script
         return module

@@ -150,7 +150,14 @@ class HostFile(io.RawIOBase):
         self._read, self._write = not flags & os.O_WRONLY, bool(flags & (os.O_WRONLY | os.O_RDWR))
         self._died = False
         self.closefd = closefd
-        kind = "x" if flags & os.O_EXCL else "a" if flags & os.O_APPEND else "w" if flags & os.O_TRUNC or not self._read else "r"
+        if flags & os.O_EXCL:
+            kind = "x"
+        elif flags & os.O_APPEND:
+            kind = "a"
+        elif flags & os.O_TRUNC or not self._read:
+            kind = "w"
+        else:
+            kind = "r"
         self.mode = f"{kind}b{'+' if self._read and self._write else ''}"
         if flags & os.O_APPEND:
             file.position = file.size

@@ -1,7 +1,7 @@
 """Let waitress accept a host's connections.
 
 With `select`, waitress closes each connection whose descriptor is 1,024 or more, as every simulated one is.  The simulated `select`
-applies that limit to the numbers that a real process would have, so waitress is told that it needs no such check.
+applies that limit to the numbers that a real process would have, so hosts skip waitress's check.
 """
 
 from __future__ import annotations

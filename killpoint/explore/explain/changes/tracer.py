@@ -310,7 +310,7 @@ class Tracer(Observer):
         if call is None:
             return None
         if not call.wants_lines and not call.thrown:
-            frame.f_trace_lines = sys.gettrace() is not self._start  # a debugger needs the lines
+            frame.f_trace_lines = sys.gettrace() is not self._start  # another trace function may need the lines
         return self._trace
 
     def _add_call(self, frame: FrameType, function: Function) -> Call | None:

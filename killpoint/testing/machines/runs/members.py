@@ -68,7 +68,7 @@ def keeps_rule(kind: type, name: str) -> bool:
 
 
 def list_member_names(kind: type) -> list[str]:
-    """Return the names that a class itself defines.  Leave out those of its annotations, which look like methods."""
+    """Return the names that a class itself defines.  Leave out the annotation functions, which look like methods."""
     return [name for name in vars(kind) if name not in _ANNOTATORS]
 
 
