@@ -56,9 +56,9 @@ __all__ += ["note_real_read", "open_file", "temporary_folder", "temporary_names"
 TEMPORARY = "tmp"
 _NAME_CHARACTERS, _NAME_LENGTH = "abcdefghijklmnopqrstuvwxyz0123456789_", 8
 
-_CODE = tuple(
-    sorted({os.path.realpath(folder) + "/" for folder in (sys.prefix, sys.base_prefix, os.path.dirname(os.__file__))})  # noqa: PTH120
-) + tuple(f"{folder}/" for folder in zoneinfo.TZPATH)
+_INTERPRETER = (sys.prefix, sys.base_prefix, os.path.dirname(os.__file__))  # noqa: PTH120
+_CODE = tuple(f"{folder}/" for folder in (*_INTERPRETER, *map(os.path.realpath, _INTERPRETER), *zoneinfo.TZPATH))
+"""The folders that hosts read from the real disk.  A version manager may start the interpreter through a symbolic link."""
 
 _FLAGS = {"r": os.O_RDONLY, "w": os.O_CREAT | os.O_TRUNC, "a": os.O_CREAT | os.O_APPEND, "x": os.O_CREAT | os.O_EXCL}
 
