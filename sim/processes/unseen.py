@@ -1,7 +1,7 @@
 """Take over the changes of an app's folder that the library has not reported, such as the writes of an untrapped executable.
 
 A program that changes a file unseen may sync it unseen too.  So that file and its path count as synced, and a correct program does not
-fail.  All other files keep their pending changes.
+fail.  A power loss then has not tested that file, so the run is `unknown`.  All other files keep their pending changes.
 """
 
 from __future__ import annotations
@@ -113,4 +113,4 @@ def describe_unseen(host: str, paths: Collection[str], *, is_all: bool) -> Doubt
         message = f"No write on {host} was seen, so every file counted as synced at a power loss: {names}."
         return Doubt("all-files-synced", Severity.UNKNOWN, message, _REMEDY)
     message = f"Some changes on {host} were not seen, so they counted as synced at a power loss: {names}."
-    return Doubt("unseen-files", Severity.WARNING, message, _REMEDY)
+    return Doubt("unseen-files", Severity.UNKNOWN, message, _REMEDY)

@@ -216,7 +216,10 @@ async def database(host):
     [
         ({}, []),
         ({"verifiers": ["a"]}, [("warning", "a.  It presents none to b.  A verifier's program also runs on b.")]),
-        ({"spares": {"c": verifier}}, [("warning", "a, b.  It presents none to c.  A verifier's program also runs on c.")]),
+        ({"spares": {"c": verifier}}, [("unknown", "a, b.  It presents none to c.  A verifier's program also runs on c.")]),
+        ({"spares": {"db": database}}, [("unknown", "a, b.  It presents none to db.")]),
+        ({"spares": {"db": database}, "verifiers": ["a", "b"]}, [("advice", "a, b.  It presents none to db.")]),
+        ({"spares": {"c": verifier}, "verifiers": ["a", "b", "c"]}, []),
         ({"hosts": {"a": verifier, "db": database}, "verifiers": ["a"]}, [("advice", "a.  It presents none to db.")]),
     ],
 )

@@ -242,7 +242,7 @@ def test_only_the_files_of_an_untrapped_executable_survive_and_the_run_says_so(c
     before = "os.mkdir('e'), os.write(os.open('../started', os.O_WRONLY), b'bad'), subprocess.run('../tool', check=True)"
     record = play({"a": create(before, "print(read('f'), read('d/f'), read('../started'))")}, cut(), persistence=persistence)
     assert printed(record) == [f"{left} new"]
-    assert [(doubt.code, doubt.severity) for doubt in record.doubts] == [("unseen-files", "warning")]
+    assert [(doubt.code, doubt.severity) for doubt in record.doubts] == [("unseen-files", "unknown")]
 
 
 def test_later_writes_to_an_unseen_file_can_be_lost(create):
