@@ -41,6 +41,7 @@ with require_extra("statehouse"):
     from killpoint.model.statehouse.records import Operation, Transaction
     from killpoint.model.statehouse.storage_log import EventLog
 
+STATEHOUSED = [sys.executable, "-m", "killpoint.model.statehouse.daemon"]
 ROUNDS = 3
 EVENTS = 100_000
 VALUE = {"fact": "x" * 100}
@@ -72,12 +73,16 @@ def running(command: list[str], **environment: str) -> Iterator[subprocess.Popen
             server.communicate()
 
 
+def create_store(folder: Path) -> None:
+    """Create an empty Statehouse store."""
+    subprocess.run([*STATEHOUSED, "--init"], env={**os.environ, "STATEHOUSE_DATA_DIR": str(folder)}, capture_output=True, check=True)
+
+
 @contextmanager
 def statehoused(folder: Path) -> Iterator[int]:
     """Run the Statehouse daemon inside the block, and yield its port."""
     port = free_port()
-    command = [sys.executable, "-m", "killpoint.model.statehouse.daemon"]
-    with running(command, STATEHOUSE_DATA_DIR=str(folder), STATEHOUSE_LISTEN_ADDR=f"127.0.0.1:{port}") as server:
+    with running(STATEHOUSED, STATEHOUSE_DATA_DIR=str(folder), STATEHOUSE_LISTEN_ADDR=f"127.0.0.1:{port}") as server:
         assert server.stderr is not None
         said: list[str] = []
         while "listening" not in "".join(said[-1:]):
@@ -170,6 +175,7 @@ def measure_commits(program: str, folder: Path, seconds: float) -> Iterator[tupl
     ours: dict[int, list[float]] = {1: [], 50: []}
     theirs: dict[int, list[float]] = {1: [], 50: []}
     peer = redis(program, folder / "redis") if has_program(program, "redis-server") else nullcontext()
+    create_store(folder / "statehouse")
     with statehoused(folder / "statehouse") as own, peer as other:
         for clients in [*ours] * ROUNDS:
             ours[clients].append(commits(of_statehouse, own, clients, seconds))
@@ -226,7 +232,7 @@ def simulated(engine: type[Engine], clients: int = 50, each: int = 60) -> float:
     """Return the simulated transactions per CPU second, measured after all clients have connected."""
 
     async def server(_: Host) -> None:
-        await live(Settings(listen_addr="db:50051", data_dir="data"), log=lambda _: None, engine_type=engine)
+        await live(Settings(listen_addr="db:50051", data_dir="data"), log=lambda _: None, create=True, engine_type=engine)
 
     async def client(host: Host) -> None:
         async with Statehouse("db:50051") as statehouse:

@@ -17,7 +17,8 @@ from killpoint import Client, Failed, Scenario, Unknown, any_key, app, faults, o
 from killpoint.model.statehouse.client import Statehouse, StatehouseError, TransactionError
 from killpoint.properties import Durable, KeyValue, Linearizable, NoDuplicates, Operation, Progress
 
-STATEHOUSED = "killpoint.model.statehouse.daemon:main"
+MAIN = "killpoint.model.statehouse.daemon:main"
+STATEHOUSED = "statehouse_install.py"
 LOG = {"STATEHOUSE_LISTEN_ADDR": "0.0.0.0:50051", "STATEHOUSE_DATA_DIR": "data", "STATEHOUSE_SNAPSHOT_INTERVAL": "5"}
 SQLITE = LOG | {"STATEHOUSE_STORAGE": "sqlite"}
 RETAINED = 2
@@ -50,7 +51,7 @@ class Daemon(Scenario):
 
     @set_up(timeout=1)
     async def await_first_start(self, client: Client) -> None:
-        """Let the daemon create its directory, for which it needs free space. `Backups` has first starts under faults."""
+        """Let `--init` create the store, for which it needs free space. `Backups` has first starts under faults."""
         async with Statehouse("db:50051") as db:
             await db.health()
 
@@ -128,7 +129,7 @@ class SqliteTrimmed(Trimmed):
 class Supervised(Daemon):
     """The supervisor replaces a killed daemon. Both are real processes."""
 
-    hosts = {"db": app(STATEHOUSED, args=["--supervise", "--restart-sec", "0.1"], env=LOG, process=True)}
+    hosts = {"db": app(MAIN, args=["--supervise", "--restart-sec", "0.1"], env=LOG, process=True, prepare=[MAIN, "--init"])}
     faults = CRASHES | NETWORK | faults.child_kills()
 
 

@@ -47,14 +47,24 @@ def back_up() -> None:
     urlopen(f"http://vault/{time.time_ns()}", backup.getvalue(), timeout=2).close()
 
 
+def create_store(folder: Path) -> None:
+    os.environ["STATEHOUSE_DATA_DIR"] = str(folder)
+    code = statehoused(["--init"])
+    os.environ["STATEHOUSE_DATA_DIR"] = str(DATA)
+    if code:
+        raise OSError(f"statehoused --init exits with {code}")
+
+
 def restore() -> None:
-    """Unpack the newest backup under a new name, so that the daemon never sees a part of it."""
+    """Unpack the newest backup under a new name, so that the daemon never sees a part of it. Without one, create a store."""
     with urlopen("http://vault/", timeout=2) as response:
         backup = response.read()
     folder = Path(f"restoring-{time.time_ns()}")
     folder.mkdir()
     if backup:
         ZipFile(BytesIO(backup)).extractall(folder)
+    if not any(folder.iterdir()):
+        create_store(folder)
     os.sync()
     folder.rename(DATA)
     os.sync()
@@ -82,7 +92,7 @@ def serve_until_backup(connections: ExitStack) -> list[socket.socket]:
 
     signal.signal(signal.SIGALRM, poll)
     signal.setitimer(signal.ITIMER_REAL, 0.2, 0.2)
-    while (code := statehoused([])) == UNUSABLE:  # as on a first start with a full disk, which systemd repeats too
+    while (code := statehoused([])) == UNUSABLE:  # as on a restored directory with a full disk, which systemd repeats too
         time.sleep(1)
     if code or not operators:
         sys.exit(code)

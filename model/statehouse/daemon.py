@@ -2,7 +2,7 @@
 
 `live` is the daemon's body, and also runs in a simulated host.  `main` is the command.  It reads settings from the environment, logs to
 standard error, and shuts down cleanly on SIGTERM or SIGINT.  `--supervise` runs the daemon as a child process and restarts it whenever it
-exits.  `--back-up` copies the data directory instead of serving it.
+exits.  `--init` creates the store, which no start does.  `--back-up` copies the data directory instead of serving it.
 
 Exit codes: 0 for a clean shutdown, 1 for a failure while running, 3 for unusable settings or an unusable directory.
 """
@@ -26,6 +26,7 @@ from ..wal.ordinary import CAN_LOCK
 from .engine import DamageError, DirectoryError, Engine, Settings
 from .grpc_address import AddressError
 from .grpc_server import CHUNK
+from .recovery import explain, has_store
 from .server import Service, listen, serve
 from .settings import SettingsError
 
@@ -38,6 +39,7 @@ async def live(
     settings: Settings,
     *,
     log: Callable[[str], None],
+    create: bool = False,
     stop: trio.Event | None = None,
     ready: Callable[[str], None] = lambda _: None,
     build: str = "",
@@ -50,6 +52,7 @@ async def live(
     Args:
         settings: The daemon's settings.
         log: Called with each log line.
+        create: Create a store if the directory has none, as in a simulated host's first start.  A lost store then goes unnoticed.
         stop: An event that starts a clean shutdown.
         ready: Called with the listening address once clients can connect.
         build: The version that the daemon reports.
@@ -58,11 +61,11 @@ async def live(
         service_type: The service class, which planted bugs replace.
 
     Raises:
-        DirectoryError, DamageError: The data directory is unusable or damaged.
+        DirectoryError, DamageError: The data directory has no store, or is unusable or damaged.
         AddressError: The daemon cannot listen on the address.
         Exception: An unexpected exception that the engine raised while writing.
     """
-    engine = await engine_type.open(settings, log=log)
+    engine = await engine_type.open(settings, log=log, create=create)
     try:
         listeners, address = await listen(settings.listen_addr)
         log(f"listening on {address}")
@@ -92,6 +95,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     )
     parser.add_argument("--version", action="version", version=__version__)
     mode = parser.add_mutually_exclusive_group()
+    mode.add_argument("--init", action="store_true", help="create an empty store in the data directory, and exit")
     mode.add_argument("--back-up", type=Path, metavar="FOLDER", help="copy the data directory to a new folder, even while a daemon uses it")
     mode.add_argument("--supervise", action="store_true", help="restart the daemon whenever it exits")
     parser.add_argument(
@@ -115,6 +119,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
         return BAD_INPUT
     if options.memory_max is not None and not options.supervise:
         _log("--memory-max has no effect without --supervise")
+    if options.init:
+        return _init(settings)
     if options.back_up is not None:
         return _back_up(settings, options.back_up)
     if options.supervise:
@@ -123,6 +129,32 @@ def main(arguments: Sequence[str] | None = None) -> int:
         command = [sys.executable, "-m", __spec__.name, "--until-stdin-ends"]
         return trio.run(supervise_command, command, options.restart_sec, options.memory_max, _log)
     return trio.run(_run_daemon, settings, options.until_stdin_ends)
+
+
+def _init(settings: Settings) -> int:
+    """Create an empty store.  After a crash, either the daemon starts or this can be repeated."""
+    if settings.use_memory:
+        _log("STATEHOUSE_USE_MEMORY keeps nothing on disk, so there is no store to create: unset it, or start without --init")
+        return BAD_INPUT
+    directory = Path(settings.data_dir).absolute()
+    try:
+        if has_store(directory):
+            _log(f"{directory} has a store already: start without --init, or set STATEHOUSE_DATA_DIR to another directory")
+            return BAD_INPUT
+        trio.run(_create_store, settings)
+    except OSError as error:
+        _log(str(explain(directory, error)))
+        return BAD_INPUT
+    except (DirectoryError, DamageError) as error:
+        _log(str(error))
+        return BAD_INPUT
+    _log(f"created an empty store in {directory}")
+    return 0
+
+
+async def _create_store(settings: Settings) -> None:
+    engine = await Engine.open(settings, log=lambda _: None, create=True)
+    await engine.close()
 
 
 def _back_up(settings: Settings, target: Path) -> int:

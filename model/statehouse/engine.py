@@ -195,8 +195,10 @@ class Engine:
     # ---- opening and closing
 
     @classmethod
-    async def open(cls, settings: Settings, *, log: Callable[[str], None]) -> Self:
+    async def open(cls, settings: Settings, *, log: Callable[[str], None], create: bool = False) -> Self:
         """Recover the state of a data directory and return its engine.  `log` receives each phase with its duration, and each repair.
+
+        A directory without a store is refused, because it may be a lost one.  With `create`, it gets an empty store instead.
 
         Raises:
             DirectoryError: The directory cannot be used.
@@ -206,7 +208,7 @@ class Engine:
         began = time.monotonic()
         lines: list[str] = []  # buffered, because `log` must not be called from a thread
         try:
-            await engine.run_blocking(engine._recover, lines.append)
+            await engine.run_blocking(engine._recover, lines.append, create)
         except OSError as error:
             engine._release_resources()
             raise explain(engine._directory, error) from error
@@ -219,16 +221,11 @@ class Engine:
         log(f"ready, commit_ts {engine.commit_ts} ({(time.monotonic() - began) * 1000:.1f} ms in all)")
         return engine
 
-    def _recover(self, log: Callable[[str], None]) -> None:
-        is_new = False
+    def _recover(self, log: Callable[[str], None], create: bool) -> None:  # run_blocking passes no keywords
         if self._lock is not None:
-            self._lock.acquire()
-            is_new = not self._lock.has_store()
+            self._lock.acquire(create=create)
         recovery = self.recovery_type(self._storage, self._mark, self._snapshots, log, time.monotonic)
         self._records = recovery.run()
-        if is_new:
-            advice = "if you expected data, stop the daemon, and check STATEHOUSE_DATA_DIR or restore a backup"
-            log(f"warning: {self._directory.absolute()} had no store, so an empty one was created; {advice}")
         self._snapshot_ts = self._records.commit_ts - recovery.replayed
         self._transactions.remember_committed(self._storage.recent(REMEMBERED))
         recovery.log_repairs()

@@ -34,4 +34,4 @@ class NeverRecovers(Engine):
 def main() -> None:
     """Run the daemon with the planted bug that the first argument names."""
     engine = {"always-serving": AlwaysServing, "never-recovers": NeverRecovers}[sys.argv[1]]
-    trio.run(partial(live, Settings.from_environment(os.environ), log=print, engine_type=engine))
+    trio.run(partial(live, Settings.from_environment(os.environ), log=print, create=True, engine_type=engine))

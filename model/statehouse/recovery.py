@@ -1,6 +1,6 @@
 """Recover the current state from the data directory at startup, and log the duration of each phase.
 
-1. Lock the directory against other daemons.
+1. Check that the directory has a store, and lock it against other daemons.
 2. Open the storage, which repairs the effects of a crash.
 3. Load the latest readable snapshot.
 4. Replay the events after the snapshot.
@@ -17,6 +17,7 @@ import re
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
+from typing import NoReturn
 from zlib import crc32
 
 from ...properties._support.syncing import sync_file
@@ -26,7 +27,7 @@ from .records import Records
 from .snapshots import Snapshots
 from .storage import END_MARK, MARK, DamageError, DirectoryError, ForeignDirectoryError, Storage
 
-__all__ = ["CommitMark", "DirectoryLock", "Recovery", "explain"]
+__all__ = ["CommitMark", "DirectoryLock", "Recovery", "explain", "has_store"]
 
 FILES = (
     "lock",
@@ -65,6 +66,21 @@ def explain(directory: Path, error: OSError) -> DirectoryError:
     return DirectoryError(f"the data directory {directory} cannot be used: {what}; {advice}")
 
 
+def has_store(directory: Path) -> bool:
+    """Return whether the directory has a log segment, an old log or a database.
+
+    Creation writes one of them, and no later step removes the last one.  The storage checks their content, and finishes a creation that a
+    crash has interrupted.
+
+    Raises:
+        OSError: The directory cannot be read.
+    """
+    database = directory / "statehouse.db"
+    if database.exists() and _has_content(database):
+        return True
+    return (directory / "events.wal").exists() or bool(find_segments(directory / "events"))
+
+
 _MARK = re.compile(rb"(\d{19}) ([0-9a-f]{8})\n")
 
 
@@ -76,13 +92,15 @@ class DirectoryLock:
         self._kind = kind
         self._descriptor = -1
 
-    def acquire(self) -> None:
-        """Create the directory if necessary, and lock it.
+    def acquire(self, *, create: bool) -> None:
+        """Lock the directory.  It must have a store, unless `create` is set.
 
         Raises:
             OSError: The directory cannot be written.
-            DirectoryError: Another daemon has locked it, or it belongs to another program or kind of storage.
+            DirectoryError: It has no store, another daemon has locked it, or it belongs to another program or kind of storage.
         """
+        if not create and not has_store(self._directory):
+            self._refuse_missing_store()
         make_directory(self._directory)
         self._check_directory_kind()
         self._descriptor = os.open(self._directory / "lock", os.O_RDWR | os.O_CREAT, 0o600)
@@ -98,9 +116,14 @@ class DirectoryLock:
             os.close(self._descriptor)
             self._descriptor = -1
 
-    def has_store(self) -> bool:
-        """Return whether the directory has a file of its kind of storage."""
-        return any((self._directory / name).exists() for name in STORES[self._kind])
+    def _refuse_missing_store(self) -> NoReturn:
+        """Raise the error for a directory without a store, and leave it unchanged."""
+        with suppress(FileNotFoundError):
+            self._check_directory_kind()  # its errors are more precise
+        raise DirectoryError(
+            f"{self._directory.absolute()} has no store: {STORES[self._kind][0]} is missing or empty; if you expected data, check "
+            "STATEHOUSE_DATA_DIR and that its disk is mounted, or restore a backup; to create a new store, run: statehoused --init"
+        )
 
     def _check_directory_kind(self) -> None:
         """Refuse a directory of another program, or of another kind of storage."""
@@ -127,7 +150,7 @@ class DirectoryLock:
         foreign = [name for name in names if name != "lost+found"]
         if foreign:
             raise ForeignDirectoryError(
-                f"{self._directory} holds files of another program, such as {foreign[0]!r}: set STATEHOUSE_DATA_DIR to an empty directory"
+                f"{self._directory} holds files of another program, such as {foreign[0]!r}: set STATEHOUSE_DATA_DIR to another directory"
             )
 
 

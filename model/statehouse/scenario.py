@@ -99,9 +99,9 @@ class SimulatedEngine(Engine):
         return type(cls.__name__, (cls,), {"tell": staticmethod(host.observe), "threads": host.settings["threads"]})
 
     @classmethod
-    async def open(cls, settings: Settings, *, log: Callable[[str], None]) -> Self:
+    async def open(cls, settings: Settings, *, log: Callable[[str], None], create: bool = False) -> Self:
         """Open the engine, and observe the recovered `commit_ts`."""
-        engine = await super().open(settings, log=log)
+        engine = await super().open(settings, log=log, create=create)
         engine.tell(recovered=engine.commit_ts, storage=settings.storage)
         return engine
 
@@ -161,16 +161,15 @@ def daemon(engine_type: type[SimulatedEngine], service_type: type[Service] = Ser
         told = engine_type.reporting_to(host)
 
         def log(line: str) -> None:
-            if not line.startswith("warning:"):  # every run begins without a store
-                host.observe(log=line)
+            host.observe(log=line)
 
         def observe_idle(_: str) -> None:
             host.observe(phase="idle")
 
         async def run_service_once() -> None:
             host.observe(phase="recovery")
-            try:
-                await live(settings, log=log, engine_type=told, ready=observe_idle, portion=PORTION, service_type=service_type)
+            try:  # any start may create the store, because a fault can interrupt the first
+                await live(settings, log=log, create=True, engine_type=told, ready=observe_idle, portion=PORTION, service_type=service_type)
             except (DamageError, DirectoryError) as error:
                 host.observe(refused=(type(error).__name__, str(error)))
                 raise

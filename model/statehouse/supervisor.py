@@ -154,7 +154,7 @@ class Process:
 async def supervise_command(command: Sequence[str], restart_sec: float, memory_max: int | None, log: Callable[[str], None]) -> int:
     """Supervise a command until SIGTERM or SIGINT, then stop it cleanly and return an exit code.
 
-    Do not restart the command if its first run exits with code 3, which means bad settings or a locked directory.
+    Do not restart the command if its first run exits with code 3, which means bad settings, a missing store or a locked directory.
     """
     process = Process(command)
     code = 0

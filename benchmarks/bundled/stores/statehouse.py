@@ -11,7 +11,7 @@ from typing import ClassVar
 
 import trio
 
-from benchmarks.bundled.statehouse import free_port
+from benchmarks.bundled.statehouse import create_store, free_port
 from benchmarks.bundled.stores.store import Store
 from killpoint.model.statehouse.client import Statehouse
 
@@ -32,6 +32,7 @@ class StatehouseStore(Store):
 
     def __init__(self, folder: Path) -> None:
         super().__init__(folder)
+        create_store(folder)
         self._address = ""
         self._random = Random(1)
 

@@ -67,7 +67,7 @@ def _crash(engine, settings, operation, keep, later, commits):
 
 def _committing(engine_type, settings, commits):
     async def program(host):
-        engine = await engine_type.open(settings, log=lambda _: None)
+        engine = await engine_type.open(settings, log=lambda _: None, create=True)
         for number in range(1, commits + 1):
             await commit(engine, number)
             host.observe(answered=number)
@@ -89,7 +89,7 @@ def _looking(engine_type, settings, answered):
     async def program(host):
         lines = []
         try:
-            engine = await engine_type.open(settings, log=lines.append)
+            engine = await engine_type.open(settings, log=lines.append, create=not answered)
             await look(engine, answered)
             await engine.close()
             await look(await engine_type.open(settings, log=lines.append), answered + 1)

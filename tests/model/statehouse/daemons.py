@@ -11,6 +11,11 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
+import trio
+
+from killpoint.model.statehouse.engine import Engine, Settings
+from killpoint.model.statehouse.recovery import has_store
+
 DEADLINE = 20.0
 
 
@@ -61,9 +66,21 @@ class Daemon:
         return code
 
 
+def create_store(data: Path, **settings: str) -> None:
+    """Create a store unless the directory has one.  This saves the start of a process for `--init`."""
+
+    async def create() -> None:
+        engine = await Engine.open(Settings.from_environment({"STATEHOUSE_DATA_DIR": str(data), **settings}), log=print, create=True)
+        await engine.close()
+
+    if not has_store(data):
+        trio.run(create)
+
+
 @contextmanager
 def daemon(data: Path, *arguments: str, **settings: str) -> Iterator[Daemon]:
-    """Run a daemon for the duration of a `with` block."""
+    """Run a daemon for the duration of a `with` block.  Create its store first, if there is none."""
+    create_store(data, **settings)
     running = Daemon(data, arguments, **settings)
     try:
         yield running

@@ -22,7 +22,7 @@ async def server(host: Host) -> None:
         lines.append(line)
         host.observe(log=tuple(lines))
 
-    await live(SETTINGS, log=log)
+    await live(SETTINGS, log=log, create=True)
 
 
 def client(act: Client, **options: Any) -> Callable[[Host], Awaitable[None]]:

@@ -7,7 +7,7 @@ from functools import partial
 
 import pytest
 import trio
-from simulated import check, client, world
+from simulated import client, world
 
 from killpoint.model.statehouse.client import ConnectionError as ConnectionFailed
 from killpoint.model.statehouse.client import Statehouse, TransactionError, UnknownOutcomeError
@@ -115,14 +115,3 @@ def test_a_transaction_outlasts_its_idle_connection(pause):
         assert await statehouse.list_keys("a") == ["answer", "question"]
 
     world({"client": client(act)}, seconds=pause + 20)
-
-
-def test_only_the_first_start_warns_of_an_empty_store():
-    made = world({}, seconds=1)
-    machine = made.machines["server"]
-    assert any(line.startswith("warning: /data had no store") for line in machine.observed["log"])
-    made.kill(machine)
-    made.restart(machine)
-    made.advance(1)
-    check(made)
-    assert [line for line in machine.observed["log"] if "warning" in line] == []

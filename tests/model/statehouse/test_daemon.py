@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 import trio
-from daemons import DEADLINE, Daemon, daemon
+from daemons import DEADLINE, Daemon, create_store, daemon
 
 from killpoint.model.statehouse.client import Statehouse
 from killpoint.model.statehouse.daemon import main
@@ -48,7 +48,6 @@ def test_it_logs_its_phases_and_stops_cleanly_on_sigterm(tmp_path: Path) -> None
         "storage opened",
         "no snapshot",
         "events replayed",
-        "warning",
         "ready",
         "listening on 127.0.0.1",
         "SIGTERM",
@@ -63,6 +62,7 @@ def test_it_logs_its_phases_and_stops_cleanly_on_sigterm(tmp_path: Path) -> None
 def test_an_unwritable_log_changes_neither_the_service_nor_the_exit_code(tmp_path: Path, arguments: tuple[str, ...]) -> None:
     with socket.create_server(("127.0.0.1", 0)) as spare:
         address = f"127.0.0.1:{spare.getsockname()[1]}"
+    create_store(tmp_path)
     settings = {"STATEHOUSE_DATA_DIR": str(tmp_path), "STATEHOUSE_LISTEN_ADDR": address, "PYTHONUNBUFFERED": ""}
     command = [sys.executable, "-m", "killpoint.model.statehouse.daemon", *arguments]
     with subprocess.Popen(command, env=os.environ | settings, stderr=subprocess.PIPE) as process:
@@ -103,6 +103,7 @@ def test_an_address_that_is_taken_is_refused_with_a_sentence(tmp_path: Path) -> 
 def test_bad_settings_are_refused_with_a_sentence(
     settings: dict[str, str], said: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
+    create_store(tmp_path)
     monkeypatch.setenv("STATEHOUSE_DATA_DIR", str(tmp_path))
     for name, value in settings.items():
         monkeypatch.setenv(name, value)

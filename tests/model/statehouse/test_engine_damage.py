@@ -60,7 +60,7 @@ def restore(content):
 
 async def make(settings, *, closed):
     """Create a data directory in its state after a clean shutdown or after a kill."""
-    engine = await Engine.open(settings, log=lambda _: None)
+    engine = await Engine.open(settings, log=lambda _: None, create=True)
     for number in range(1, COMMITS + 1):
         await commit(engine, number)
         await trio.sleep(0.01)
@@ -156,12 +156,12 @@ def test_a_bit_that_flips_while_the_log_is_read_is_damage(tmp_path, monkeypatch)
         return data if len(reads) == 1 else data.replace(b"number", b"numbel")
 
     async def main():
-        engine = await Engine.open(settings, log=lambda _: None)
+        engine = await Engine.open(settings, log=lambda _: None, create=True)
         await commit(engine, 1)
         await engine.close()
         monkeypatch.setattr(Directory, "read", rotting)
         with pytest.raises(DamageError, match="record 1 cannot be read any longer"):
-            await Engine.open(settings, log=lambda _: None)
+            await Engine.open(settings, log=lambda _: None, create=True)
 
     settings = with_settings(data_dir=str(tmp_path))
     trio.run(main)
@@ -176,12 +176,12 @@ def test_a_mark_ahead_of_the_events_is_reported_with_its_number():
             raise OSError("the commit is not written")
 
     async def program():
-        engine = await MarkFirst.open(with_settings(), log=lambda _: None)
+        engine = await MarkFirst.open(with_settings(), log=lambda _: None, create=True)
         with pytest.raises(StorageError):
             await commit(engine, 1)
         await engine.close()
         with pytest.raises(DamageError) as told:
-            await Engine.open(with_settings(), log=lambda _: None)
+            await Engine.open(with_settings(), log=lambda _: None, create=True)
         return str(told.value)
 
     assert in_a_host(program) == (
@@ -199,7 +199,7 @@ def test_a_lost_newest_segment_is_refused_even_without_the_commit_mark(damage, f
 
     async def program():
         settings = with_settings(fsync_on_commit=fsync, snapshot_interval=0)
-        engine = await Small.open(settings, log=lambda _: None)
+        engine = await Small.open(settings, log=lambda _: None, create=True)
         for number in range(1, COMMITS + 1):
             await commit(engine, number)
         await engine.close()
@@ -207,7 +207,7 @@ def test_a_lost_newest_segment_is_refused_even_without_the_commit_mark(damage, f
         *older, newest = sorted(Path(name) for name in files() if name.endswith(".kwl"))
         damage(newest)
         with pytest.raises(DamageError, match=newest.name):
-            await Small.open(settings, log=lambda _: None)
+            await Small.open(settings, log=lambda _: None, create=True)
         return older
 
     assert in_a_host(program)

@@ -45,7 +45,7 @@ def test_it_ends_the_daemon_with_the_exception(engine):
     lines, told = [], []
 
     async def server(_host):
-        await live(replace(SETTINGS, snapshot_interval=2), log=lines.append, engine_type=engine)
+        await live(replace(SETTINGS, snapshot_interval=2), log=lines.append, create=True, engine_type=engine)
 
     async def act(_host, statehouse):
         for number in (1, 2):
@@ -75,7 +75,7 @@ def run(engine_type, program, **changes):
     told = []
 
     async def main(_host):
-        engine = await engine_type.open(with_settings(**changes), log=lambda _: None)
+        engine = await engine_type.open(with_settings(**changes), log=lambda _: None, create=True)
         try:
             await program(engine, told)
         finally:

@@ -25,7 +25,7 @@ def opened(program, directory, **changes):
     lines = []
 
     async def main():
-        engine = await Engine.open(Settings(data_dir=str(directory), **changes), log=lines.append)
+        engine = await Engine.open(Settings(data_dir=str(directory), **changes), log=lines.append, create=True)
         try:
             await program(engine)
         finally:
@@ -71,7 +71,7 @@ HOLD = """
 import sys, trio
 from killpoint.model.statehouse.engine import Engine, Settings
 async def main():
-    await Engine.open(Settings(data_dir=sys.argv[1]), log=lambda _: None)
+    await Engine.open(Settings(data_dir=sys.argv[1]), log=lambda _: None, create=True)
     print("open", flush=True)
     sys.stdin.read()
 trio.run(main)

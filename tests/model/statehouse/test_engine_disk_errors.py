@@ -32,7 +32,8 @@ class Host:
         self.disk = self.world.machines["db"].disk_troubles
 
     async def main(self, host):
-        engine = await self.engine.open(self.settings, log=lambda _: None)  # keep a reference, because SQLite cleans up when it is closed
+        # Keep a reference, because SQLite cleans up when it is closed.
+        engine = await self.engine.open(self.settings, log=lambda _: None, create=True)
         self.result = await self.program(engine)
         await trio.sleep_forever()
 
@@ -164,7 +165,7 @@ def test_a_full_disk_is_named_at_the_start(host_of, storage):
 
     async def main(_):
         with pytest.raises(DirectoryError, match=r"/data.*free some space") as caught:
-            await Engine.open(host.settings, log=lambda _: None)
+            await Engine.open(host.settings, log=lambda _: None, create=True)
         host.result = str(caught.value)
         await trio.sleep_forever()
 

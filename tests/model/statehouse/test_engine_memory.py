@@ -29,7 +29,7 @@ def measure_peak(program, settings):
     """Return the peak of allocated bytes while an engine opens and runs `program`."""
 
     async def main():
-        engine = await Engine.open(settings, log=lambda _: None)
+        engine = await Engine.open(settings, log=lambda _: None, create=True)
         try:
             await program(engine)
         finally:
@@ -146,7 +146,7 @@ def test_commits_wait_for_a_slow_compaction_and_then_continue(tmp_path):
             await commit(engine, number)
 
     async def main():
-        engine = await Slow.open(Settings(data_dir=str(tmp_path)), log=lambda _: None)
+        engine = await Slow.open(Settings(data_dir=str(tmp_path)), log=lambda _: None, create=True)
         async with trio.open_nursery() as nursery:
             nursery.start_soon(write, engine)
             await trio.testing.wait_all_tasks_blocked()

@@ -34,7 +34,7 @@ async def opened(folder, storage, lines=None, kind=Small, **changes):
     settings = Settings(
         **{"data_dir": str(folder), "snapshot_interval": 4, "retain_commits": 5, "fsync_on_commit": False} | chosen | changes
     )
-    engine = await kind.open(settings, log=([] if lines is None else lines).append)
+    engine = await kind.open(settings, log=([] if lines is None else lines).append, create=True)
     try:
         yield engine
     finally:

@@ -269,7 +269,7 @@ def test_a_stopping_server_finishes_open_calls_and_accepts_no_new_ones() -> None
     async def ending(host: Host) -> None:
         stop, began = trio.Event(), trio.current_time()
         async with trio.open_nursery() as nursery:
-            nursery.start_soon(partial(live, SETTINGS, log=lambda _: None, stop=stop))
+            nursery.start_soon(partial(live, SETTINGS, log=lambda _: None, create=True, stop=stop))
             await trio.sleep(5.0)
             stop.set()
         host.observe(ended=trio.current_time() - began)

@@ -104,7 +104,7 @@ def test_loading_needs_little_more_memory_than_the_state(tmp_path, monkeypatch, 
 @pytest.mark.parametrize("storage", ["log", "sqlite"])
 def test_a_start_removes_unfinished_files_and_no_others(tmp_path, storage):
     async def start():
-        engine = await Engine.open(Settings(data_dir=str(tmp_path), storage=storage), log=lambda _: None)
+        engine = await Engine.open(Settings(data_dir=str(tmp_path), storage=storage), log=lambda _: None, create=True)
         await commit(engine, 1)
         await engine.close()
 

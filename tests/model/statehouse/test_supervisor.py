@@ -42,7 +42,7 @@ def play(service: Callable[[Host], Awaitable[object]], used: Callable[[], int] |
 
 
 async def daemon(host: Host) -> None:
-    await live(SETTINGS, log=lambda _: None)
+    await live(SETTINGS, log=lambda _: None, create=True)
 
 
 @pytest.mark.medium
