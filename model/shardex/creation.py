@@ -27,7 +27,7 @@ from .replay import SHARDS, Progress
 from .search import View
 from .settings import Config
 
-__all__ = ["SHARD_FILE", "has_shards", "has_used_shards", "write_new_index"]
+__all__ = ["SHARD_FILE", "has_shards", "has_used_shards", "is_unused", "write_new_index"]
 
 SHARD_FILE = re.compile(r"[0-9]{8,}-[0-9]{5,}\.shard(\.partial)?")
 """The names that a flush writes.  Any other file among the shards is the user's."""
@@ -79,6 +79,11 @@ def has_shards(directory: Path) -> bool:
 def has_used_shards(directory: Path) -> bool:
     """Return whether the directory has shards that are not left from an unfinished build."""
     return has_shards(directory) and _read_mark(directory) != LogEnd()
+
+
+def is_unused(directory: Path) -> bool:
+    """Return whether the directory has no manifest, log or shard, as before or early in the creation of an index."""
+    return not any((directory / name).exists() for name in (*FILES, LOG)) and not has_shards(directory)
 
 
 def _read_mark(directory: Path) -> LogEnd | None:

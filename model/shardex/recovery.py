@@ -71,7 +71,7 @@ class CrashRecovery:
 
     Args:
         directory: The directory of the index.
-        config: Settings to use if the index does not exist yet, or if only its log is left.
+        config: Settings to use if only the log of the index is left.
         strict: Raise `DamageError` instead of dropping damaged data.
     """
 
@@ -138,7 +138,7 @@ class CrashRecovery:
     # ---- recovery
 
     def recover(self, progress: Progress | None = None) -> Shardex:
-        """Recover the index.  If there is none and `config` was given, create one.
+        """Recover the index.  A missing index is an error, because it may be a lost one.
 
         Args:
             progress: Called with (phase, done, total).
@@ -153,9 +153,6 @@ class CrashRecovery:
             UnknownOutcomeError: The disk failed.  Try again.
         """
         done = self.statistics = RecoveryStatistics()
-        if self.config is not None and self._is_new():
-            done.completed = done.consistent = True
-            return self.index_type.create(self.directory, self.config, progress=progress)
         with self._time_phase("manifest"):
             self._restore_manifest()
         with self._time_phase("replay"):
@@ -185,10 +182,6 @@ class CrashRecovery:
             raise
         except StorageError as error:
             self.statistics.unflushed = str(error)
-
-    def _is_new(self) -> bool:
-        """Return whether the directory has no manifest, log or shard, as before or early in the creation of an index."""
-        return not any((self.directory / name).exists() for name in (*FILES, LOG)) and not has_shards(self.directory)
 
     def _restore_manifest(self) -> None:
         """Create an empty manifest if only the log is left, so that the whole log is replayed."""

@@ -101,7 +101,8 @@ def observe_verification(host: Host, verify: Callable[[str], Verification | None
 
 def open_or_recover(host: Host, index_type: type[Shardex] | None, *, plainly: bool) -> Shardex:
     """Recover or create the index, and return it.  With `plainly`, try a plain open first."""
-    from .recovery import CrashRecovery  # noqa: PLC0415  # needs numpy, and listing the scenario must not
+    from .creation import is_unused  # noqa: PLC0415  # needs numpy, and listing the scenario must not
+    from .recovery import CrashRecovery  # noqa: PLC0415  # likewise
 
     sizes = {name: host.settings[name] for name in SIZES if name in host.settings}
     recovery = CrashRecovery("index", msgspec.structs.replace(SETTINGS, **sizes))
@@ -118,6 +119,10 @@ def open_or_recover(host: Host, index_type: type[Shardex] | None, *, plainly: bo
         else:
             observe_opening(host, index, ())
             return index
+    if is_unused(recovery.directory):  # any start may create the index, because a fault can interrupt the first
+        index = recovery.index_type.create(recovery.directory, recovery.config, progress=progress)
+        observe_opening(host, index, refused)
+        return index
     index = recovery.recover(progress)
     observe_opening(host, index, refused or (() if recovery.statistics.consistent else recovery.validate_consistency(index)))
     return index

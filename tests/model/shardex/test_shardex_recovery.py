@@ -54,8 +54,16 @@ def test_recovering_again_changes_nothing(tmp_path):
             assert index.transactions == 7
 
 
-def test_an_index_created_by_recovery_reports_progress(tmp_path):
+@pytest.mark.parametrize("name", ["missing", "."])
+def test_recovery_does_not_take_a_lost_index_for_a_new_one(tmp_path, name):
+    with pytest.raises(DirectoryError, match="no index"):
+        CrashRecovery(tmp_path / name, SMALL).recover()
+    assert list(tmp_path.iterdir()) == []
+
+
+def test_a_recovered_index_reports_progress(tmp_path):
     seen = []
+    Shardex.create(tmp_path / "index", SMALL).close()
     with CrashRecovery(tmp_path / "index", SMALL).recover(lambda *told: seen.append(told)) as index:
         index.add_postings([posting(1)])
         index.flush()
