@@ -57,6 +57,9 @@ __all__ = [
 FIRST_PAUSE, LONGEST_PAUSE = 0.05, 1.0
 """Seconds between connection attempts.  The pause doubles after each attempt."""
 
+_UNDECIDED = ("OUTCOME_UNKNOWN", "TXN_FORGOTTEN")
+"""The daemon's errors that leave it open whether a transaction was committed."""
+
 
 class StatehouseError(Exception):
     """The daemon rejected a call, or could not be reached."""
@@ -494,11 +497,11 @@ class Transaction:
                 raise UnknownOutcomeError(f"nobody can say whether transaction {self.txn_id} was committed: {lost}") from None
             except TransactionError as late:
                 kind, commit_ts = _read_error_kind(late)
-                if kind == "OUTCOME_UNKNOWN":
+                if kind in _UNDECIDED:
                     raise UnknownOutcomeError(str(late)) from None
         if commit_ts:
             return commit_ts
-        if kind == "OUTCOME_UNKNOWN":
+        if kind in _UNDECIDED:
             raise UnknownOutcomeError(str(error)) from None
         self._over = str(error)
         raise error
@@ -522,7 +525,7 @@ class Transaction:
             try:
                 await self._client._call_method("Abort", m.AbortRequest(self.txn_id), m.Empty, TransactionError)
             except TransactionError as error:
-                if _read_error_kind(error)[0] == "OUTCOME_UNKNOWN":
+                if _read_error_kind(error)[0] in _UNDECIDED:
                     raise UnknownOutcomeError(str(error)) from None
                 raise
         self._over = "it was aborted"

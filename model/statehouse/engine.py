@@ -72,11 +72,13 @@ from .transactions import (
     AlreadyCommitted,
     Expired,
     Finished,
+    Forgotten,
     Staged,
     TooLarge,
     TransactionError,
     Transactions,
     Unknown,
+    stamp_id,
     undecided,
 )
 
@@ -92,6 +94,7 @@ __all__ = [
     "Event",
     "Expired",
     "Finished",
+    "Forgotten",
     "RecordKey",
     "Settings",
     "State",
@@ -280,7 +283,7 @@ class Engine:
             Finished: The transaction with this id has ended.
             UnknownOutcomeError: The transaction with this id may have been committed.
         """
-        txn_id = txn_id or f"{self._prefix}-{next(self._names)}"
+        txn_id = txn_id or stamp_id(f"{self._prefix}-{next(self._names)}", self.commit_ts)
         timeout = (self.settings.tx_timeout_ms if timeout_ms is None else timeout_ms) / 1000
         self._transactions.begin(txn_id, trio.current_time(), min(timeout, MAX_TIMEOUT))
         return txn_id

@@ -23,6 +23,7 @@ from .engine import (
     Engine,
     Expired,
     Finished,
+    Forgotten,
     RecordKey,
     State,
     StorageError,
@@ -46,6 +47,7 @@ __all__ = ["Service", "listen", "serve"]
 
 _STATUSES: tuple[tuple[type[Exception], Status, str], ...] = (
     (Unknown, Status.NOT_FOUND, "TXN_NOT_FOUND"),
+    (Forgotten, Status.UNKNOWN, "TXN_FORGOTTEN"),
     (Expired, Status.ABORTED, "TXN_EXPIRED"),
     (AlreadyCommitted, Status.FAILED_PRECONDITION, "TXN_ALREADY_COMMITTED"),
     (Finished, Status.FAILED_PRECONDITION, "TXN_FINISHED"),

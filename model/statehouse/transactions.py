@@ -4,6 +4,9 @@ Writes are staged under the transaction's id, and are invisible until the commit
 Outcomes are remembered so that a retried commit gets the result of the first attempt.  The last 100,000 commits are remembered across
 restarts.  The last 10,000 aborted or expired transactions are remembered until the daemon exits.
 
+An id carries a lower bound of the commits that preceded its transaction.  If a later commit is forgotten, it may have been that
+transaction's, so a retry gets `Forgotten` and not `Unknown`.  `Apply` cannot use the bound, because its retry looks like a first attempt.
+
 A transaction is **undecided** if a disk error leaves it unknown whether the commit was written.  It is not reported as failed until the
 storage has resolved the doubt.  Its writes are kept for a while, so that it can be committed again.
 
@@ -15,6 +18,7 @@ Nothing here blocks or reads a clock.  Callers pass the time, in seconds of a mo
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 from heapq import heappop, heappush
 from itertools import islice
@@ -28,12 +32,14 @@ __all__ = [
     "AlreadyCommitted",
     "Expired",
     "Finished",
+    "Forgotten",
     "Staged",
     "TooLarge",
     "TransactionError",
     "Transactions",
     "Unknown",
     "check_number",
+    "stamp_id",
 ]
 
 REMEMBERED = 100_000
@@ -41,6 +47,9 @@ REMEMBERED = 100_000
 
 REMEMBERED_FAILED = 10_000
 """Minimum number of aborted or expired transaction ids to remember."""
+
+STAMP_STEP = 1000
+"""The commit number in an id is rounded down to a multiple of this.  A young store, as in every saved schedule, thus has plain ids."""
 
 MOST_RECORDS = 10_000
 """Maximum number of records that one transaction may write."""
@@ -64,6 +73,10 @@ class TransactionError(Exception):
 
 class Unknown(TransactionError):  # noqa: N818  # named for the state of the transaction
     """No transaction has this id: it never began, or the daemon was restarted since."""
+
+
+class Forgotten(TransactionError):  # noqa: N818
+    """The transaction is not open, and is too old for the daemon to know whether it was committed."""
 
 
 class Expired(TransactionError):  # noqa: N818
@@ -299,7 +312,25 @@ class Transactions:
             return Expired(f"transaction {txn_id} has expired: it was not committed in time, and nothing of it was applied")
         if how == "aborted":
             return Finished(f"transaction {txn_id} was aborted")
+        oldest = next(iter(self._committed.values()), 1)
+        if _read_stamp(txn_id) + 1 < oldest:
+            return Forgotten(
+                f"transaction {txn_id[:80]!r} may have been committed before commit_ts {oldest}, which is too long ago to know: "
+                "look for its id with replay before you repeat its writes"
+            )
         return Unknown(f"transaction {txn_id[:80]!r} is not known: it never began, or the daemon was restarted since; begin a new one")
+
+
+def stamp_id(name: str, commit_ts: int) -> str:
+    """Return the id of a transaction that begins after `commit_ts` commits."""
+    stamp = commit_ts - commit_ts % STAMP_STEP
+    return f"{name}@{stamp}" if stamp else name
+
+
+def _read_stamp(txn_id: str) -> int:
+    """Return a number of commits that certainly preceded the transaction."""
+    found = re.search(r"@([0-9]{1,19})\Z", txn_id)
+    return int(found[1]) if found else 0
 
 
 def undecided(txn_id: str, why: str = "the disk failed while it was written") -> UnknownOutcomeError:

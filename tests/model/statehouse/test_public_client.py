@@ -15,7 +15,20 @@ from daemons import daemon
 from statehouse import Statehouse, StatehouseError, TransactionError
 from statehouse.exceptions import ConnectionError as PublicConnectionError
 
+from killpoint.model.statehouse.records import Transaction
+from killpoint.model.statehouse.storage_log import EventLog
+from killpoint.model.statehouse.transactions import REMEMBERED
+
 pytestmark = pytest.mark.slow
+
+
+def load_commit_once() -> Any:
+    """Return the manual's function."""
+    page = (Path(__file__).parents[3] / "docs" / "systems" / "statehouse.md").read_text(encoding="utf-8")
+    (code,) = (block for block in re.findall(r"```python\n(.*?)```", page, re.DOTALL) if "def commit_once" in block)
+    names: dict[str, Any] = {}
+    exec(code, names)
+    return names["commit_once"]
 
 
 @pytest.fixture(scope="module")
@@ -173,10 +186,6 @@ def test_commits_survive_a_kill_and_the_client_reconnects(tmp_path: Path) -> Non
 
 @pytest.mark.smoke
 def test_the_manual_s_commit_once_finds_out_whether_a_commit_was_applied(tmp_path: Path) -> None:
-    page = (Path(__file__).parents[3] / "docs" / "systems" / "statehouse.md").read_text(encoding="utf-8")
-    (code,) = (block for block in re.findall(r"```python\n(.*?)```", page, re.DOTALL) if "def commit_once" in block)
-    names: dict[str, Any] = {}
-    exec(code, names)
     with daemon(tmp_path) as first, Statehouse(url=first.address()) as client:
         applied, lost = client.begin_transaction(), client.begin_transaction()
         applied.write(agent_id="a", key="k", value={})
@@ -185,6 +194,20 @@ def test_the_manual_s_commit_once_finds_out_whether_a_commit_was_applied(tmp_pat
         with pytest.raises(TransactionError, match=r"StatusCode\.UNAVAILABLE"):
             applied.commit()
         with daemon(tmp_path, STATEHOUSE_LISTEN_ADDR=first.address()):
-            assert names["commit_once"](applied) == 1
+            assert load_commit_once()(applied) == 1
             with pytest.raises(TransactionError, match="not known"):
-                names["commit_once"](lost)
+                load_commit_once()(lost)
+
+
+def test_commit_once_does_not_take_a_forgotten_commit_for_a_rejected_one(tmp_path: Path) -> None:
+    with daemon(tmp_path) as first, Statehouse(url=first.address()) as client:
+        applied = client.begin_transaction()
+        applied.write(agent_id="a", key="k", value={})
+        client._commit(applied._txn_id)  # as if the response had been lost
+        first.end()
+        log = EventLog(tmp_path)
+        log.open(1)
+        log.append([Transaction(number, f"other-{number}", ()) for number in range(2, 2 * REMEMBERED)])
+        log.close()
+        with daemon(tmp_path, STATEHOUSE_LISTEN_ADDR=first.address()), pytest.raises(LookupError, match="forgotten"):
+            load_commit_once()(applied)
