@@ -22,71 +22,19 @@ from typing import Any
 
 from ...history import Value
 from ...values.kinds import SCALARS, is_atomic, is_value
-from .choices import BOUND, CURRENT, Bindings, Placeholder, resolve
+from .choices import BOUND, Bindings, Placeholder, resolve
+from .containers import DICTS, ORIGINALS
 
-__all__ = ["REVERSED", "WATCHED", "CollisionError", "Fingerprinter", "InstanceCopier", "find_form", "is_watched_dict"]
+__all__ = ["CollisionError", "Fingerprinter", "InstanceCopier", "find_form"]
 
 _is_flat = SCALARS.issuperset
 _SELF_EQUAL = SCALARS - {float}
 
 _COPY_HOOKS = frozenset({"__slots__", "__getstate__", "__setstate__", "__reduce__", "__reduce_ex__", "__deepcopy__", "__new__", "__del__"})
-_ORDERED_METHODS = ("__iter__", "__reversed__", "__repr__", "__or__", "__ror__", "keys", "values", "items", "popitem", "copy")
-_LOOKUP_METHODS = ("__contains__", "__getitem__", "__delitem__", "get", "pop", "setdefault", "discard", "remove")
-_INSERT_METHODS = ("__setitem__", "add")
-_DICTS = (dict, defaultdict, Counter)
 
 
 class CollisionError(Exception):
     """Binding a placeholder has made two keys of one container equal."""
-
-
-def _watch(kind: Any) -> type:
-    """Return a subclass of a dict or set type that reports its use to the current attempt."""
-
-    def wrap(name: str) -> Callable[..., object]:
-        method = getattr(kind, name)
-
-        def call(self: Any, /, *arguments: Value) -> object:
-            attempt = CURRENT.get()
-            if attempt is not None and name in _ORDERED_METHODS:
-                attempt.has_seen_order |= len(self) > 1
-                attempt.has_listed_keys |= name != "values"
-            elif attempt is not None and arguments and not kind.__contains__(self, key := arguments[0]):
-                attempt.missed.append(key)
-                if type(key) not in SCALARS and name in _LOOKUP_METHODS:
-                    [*kind.__iter__(self)].count(key)  # a placeholder in the key notes each comparison
-            return method(self, *arguments)
-
-        return call
-
-    names = (*_LOOKUP_METHODS, *_INSERT_METHODS, *(_ORDERED_METHODS if kind in _DICTS else ()))
-    return type(kind.__name__, (kind,), {name: wrap(name) for name in names if hasattr(kind, name)})
-
-
-class _ReversedSet(set[Any]):
-    def __iter__(self) -> Iterator[Any]:
-        items: list[Any] = [*set.__iter__(self)]
-        return iter(items[::-1])
-
-    def pop(self) -> Any:
-        for item in self:
-            self.remove(item)
-            return item
-        return super().pop()
-
-
-WATCHED: Mapping[type, type] = {kind: _watch(kind) for kind in (*_DICTS, set)}
-"""The replacements that show which keys a method misses, and whether it depends on the order of a dict."""
-
-REVERSED: Mapping[type, type] = {set: _ReversedSet}
-"""The replacement that shows whether a method depends on the order of a set."""
-
-_ORIGINALS = {replacement: kind for kind, replacement in (*WATCHED.items(), *REVERSED.items())}
-
-
-def is_watched_dict(container: object) -> bool:
-    """Return True for a dict of a type that `WATCHED` replaces, or its replacement."""
-    return _ORIGINALS.get(type(container), type(container)) in _DICTS
 
 
 @lru_cache(maxsize=1024)
@@ -146,8 +94,8 @@ class InstanceCopier:
             return value
         if id(value) in self._memo:
             return self._memo[id(value)]
-        kind = _ORIGINALS.get(kind, kind)
-        if kind in _DICTS:
+        kind = ORIGINALS.get(kind, kind)
+        if kind in DICTS:
             return self._copy_dict(value, self._replacements.get(kind, kind))
         if kind in (list, set, deque, tuple, frozenset):
             return self._copy_items(value, self._replacements.get(kind, kind))
@@ -207,7 +155,6 @@ class Fingerprinter:
 
     Attributes:
         placeholders: The placeholders in the object.
-        containers: Its dicts and sets.
     """
 
     def __init__(self, bound: Bindings | None = None, *, is_ordered: bool, skips_defaults: bool = False, names_types: bool = False) -> None:
@@ -219,7 +166,6 @@ class Fingerprinter:
         self._skips_defaults = skips_defaults
         self._seen: dict[int, tuple[Hashable, object]] = {}
         self.placeholders: dict[Placeholder, None] = {}
-        self.containers: list[Any] = []
 
     def describe(self, value: Any, path: Hashable = None) -> Hashable:
         """Return the form of an object.  A repeated object is described by the `path` of its first occurrence."""
@@ -241,16 +187,14 @@ class Fingerprinter:
             if id(value) in self._seen:
                 return id, self._seen[id(value)][0]
             self._seen[id(value)] = path, value  # the reference keeps the id from being reused
-        kind = _ORIGINALS.get(kind, kind)
+        kind = ORIGINALS.get(kind, kind)
         return kind.__name__ if self._names_types else kind, self._describe_parts(value, kind, path)
 
     def _describe_parts(self, value: Any, kind: type, path: Hashable) -> Hashable:
-        if kind in _DICTS:
-            self.containers.append(value)
+        if kind in DICTS:
             factory = value.default_factory if kind is defaultdict else None
             return self.describe(factory, (path, "default")), self._describe_dict(value, path)
         if kind is set or kind is frozenset:
-            self.containers.append(value)
             if self._is_flat(map(type, value)):
                 return frozenset(value)
             forms = Counter(self.describe(item, (path, place)) for place, item in enumerate(value))
@@ -261,8 +205,6 @@ class Fingerprinter:
             return tuple([self.describe(item, (path, place)) for place, item in enumerate(value)])
         if _is_simple(kind) and kind is not FunctionType:
             return frozenset([(name, self.describe(item, (path, name))) for name, item in vars(value).items()])
-        if isinstance(value, Mapping):
-            self.containers.append(value)
         was_ordered, self._is_ordered = self._is_ordered, True  # the dicts inside are not watched
         form = self.describe(_take_apart(value), path)
         self._is_ordered = was_ordered

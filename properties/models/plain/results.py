@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections import OrderedDict, UserList, deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence, ValuesView
 from collections.abc import Set as AbstractSet
+from contextlib import suppress
 from enum import Enum
 from typing import Any
 
@@ -19,6 +20,7 @@ from ...values.parts import flatten, list_parts
 from ...values.records import build_record, has_own_equality, list_compared
 from ...values.snapshots import FrozenDict, FrozenList, restore, take_template
 from .choices import Bindings, Placeholder
+from .instances import Fingerprinter
 
 __all__ = ["list_leaves", "match_result", "measure_distance"]
 
@@ -78,7 +80,10 @@ def _has_own_rule(expected: object, recorded: Value) -> bool:
 
 
 def _holds_placeholder(expected: object) -> bool:
-    return Placeholder in map(type, list_leaves(take_template(expected)))
+    fingerprinter = Fingerprinter(is_ordered=False)
+    with suppress(TypeError):  # a part is hidden
+        fingerprinter.describe(expected)
+    return bool(fingerprinter.placeholders)
 
 
 def _match_record(expected: Any, names: tuple[str, ...], recorded: Any, bound: Bindings, is_loose: bool) -> Iterator[Bindings]:

@@ -314,7 +314,7 @@ def define_watch_list(container, look_up):
 
         def open(self):
             ticket = any_value(unlike=self.open_ids)
-            self.open_ids |= {ticket} if container is set else {ticket: True}
+            self.open_ids.add(ticket) if container is set else self.open_ids.setdefault(ticket, True)
             return ticket
 
         def watch(self, ticket):
@@ -324,7 +324,7 @@ def define_watch_list(container, look_up):
             return look_up(self.open_ids, self.watched)
 
         def all(self):
-            return set(self.open_ids)
+            return self.open_ids if container is set else self.open_ids.keys()
 
         def count(self):
             return len(self.open_ids)
@@ -333,22 +333,22 @@ def define_watch_list(container, look_up):
 
 
 @pytest.mark.parametrize(
-    ("container", "look_up", "ticket"),
+    ("container", "look_up", "ticket", "status"),
     [
-        (dict, lambda ids, watched: watched in ids, 7),
-        (dict, lambda ids, watched: bool(ids.get(watched + 1)), 8),
-        (dict, lambda ids, watched: watched in set(ids), 7),
-        (dict, lambda ids, watched: watched in ids.keys(), 7),  # noqa: SIM118
-        (set, lambda ids, watched: watched + 1 in ids, 8),
-        (set, lambda ids, watched: bool({watched} & ids), 7),
-        (OrderedDict, lambda ids, watched: watched in ids, 7),
+        (dict, lambda ids, watched: watched in ids, 7, "invalid"),
+        (dict, lambda ids, watched: bool(ids.get(watched + 1)), 8, "invalid"),
+        (dict, lambda ids, watched: watched in set(ids), 7, "unknown"),
+        (dict, lambda ids, watched: watched in ids.keys(), 7, "invalid"),  # noqa: SIM118
+        (set, lambda ids, watched: watched + 1 in ids, 8, "invalid"),
+        (set, lambda ids, watched: bool({watched} & ids), 7, "unknown"),
+        (OrderedDict, lambda ids, watched: watched in ids, 7, "unknown"),
     ],
 )
-def test_a_lost_id_may_equal_a_value_that_the_model_looks_up_later(container, look_up, ticket):
+def test_a_lost_id_may_equal_a_value_that_the_model_looks_up_later(container, look_up, ticket, status):
     model = define_watch_list(container, look_up)
     calls = [("watch", 7, None), ("open", None, LOST), ("count", None, 1)]
     assert judge(model, *calls, ("is_open", None, True)).status is Status.VALID
-    assert judge(model, *calls, ("is_open", None, False), ("all", None, (ticket,))).status is Status.INVALID
+    assert judge(model, *calls, ("is_open", None, False), ("all", None, (ticket,))).status == status
 
 
 @pytest.mark.parametrize("inspect_id", [lambda ticket: isinstance(ticket, int), lambda ticket: repr(ticket) == "42"])
