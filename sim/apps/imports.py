@@ -131,7 +131,7 @@ class HostModules:
         self._others = _pop_modules(list(filter(modules.__contains__, self._other_names)))
         modules[_MARKER.__name__] = _MARKER
         modules.update(self._own)
-        self._pending.switch()
+        self._pending.switch(self._others)
 
     def uninstall(self) -> None:
         """Undo `install`, and keep the user's modules that the host has imported meanwhile."""
@@ -143,7 +143,7 @@ class HostModules:
         self._own = _pop_modules(recent)
         del modules[_MARKER.__name__]
         modules.update(self._others)
-        self._pending.switch()
+        self._pending.switch(self._own)
         self._scanned = _fingerprint()
         if self._hides and len(sys.meta_path) != self._finders:
             self._drop_repeated_finders()

@@ -6,7 +6,8 @@ import ast
 import dis
 import sys
 import types
-from functools import cache
+from collections.abc import Container, Mapping
+from functools import cache, lru_cache
 from importlib.machinery import SourceFileLoader
 from typing import Any
 
@@ -24,20 +25,35 @@ class PendingSubmodules:
     """
 
     def __init__(self) -> None:
-        self._names: set[str] = set()
+        self._names: Mapping[str, list[str]] = {}
 
-    def switch(self) -> None:
-        """Remember the imports of the side that stops, and renew the imports of the side whose modules have just been installed."""
-        earlier, self._names = self._names, set(sys.lazy_modules)
-        for name in sorted(earlier):
-            parent, _, child = name.rpartition(".")
-            if parent and name not in sys.modules and parent.partition(".")[0] not in sys.stdlib_module_names:
-                exec(_compile_declaration(parent, child), {"__name__": __name__})  # noqa: S102
+    def switch(self, removed: Container[str]) -> None:
+        """Remember the imports of the side that stops, and renew the imports of the side whose modules have just been installed.
+
+        `removed` has the modules of the side that stops.  Only its own copy of a package can have used up another copy's entry.
+        """
+        earlier, self._names = self._names, _group_submodules(frozenset(sys.lazy_modules))
+        for package in filter(removed.__contains__, earlier):
+            for name in earlier[package]:
+                if name not in sys.modules:
+                    exec(_compile_declaration(name), {"__name__": __name__})  # noqa: S102
+
+
+@lru_cache(maxsize=16)  # this runs twice per slice, and the names rarely change
+def _group_submodules(names: frozenset[str]) -> Mapping[str, list[str]]:
+    """Return the dotted names by their top-level package, sorted."""
+    groups: dict[str, list[str]] = {}
+    for name in sorted(names):
+        package, dot, _ = name.partition(".")
+        if dot:
+            groups.setdefault(package, []).append(name)
+    return groups
 
 
 @cache
-def _compile_declaration(parent: str, child: str) -> types.CodeType:
-    """Compile `lazy from parent import child`.  The names need not be identifiers, so they do not go through the parser."""
+def _compile_declaration(name: str) -> types.CodeType:
+    """Compile `lazy from parent import child` for a dotted name.  Its parts need not be identifiers, so they are not parsed."""
+    parent, _, child = name.rpartition(".")
     tree: Any = ast.parse("lazy from parent import child")
     statement = tree.body[0]
     statement.module, statement.names[0].name = parent, child
