@@ -55,6 +55,9 @@ def boot(host: Host, serve: Callable[[Host], object] = SERVE) -> object:
 
     These are also the runbook's steps after a dead disk: put back only `node.json`, and start the node.
     """
+    if host.incarnation == 1:  # Only the first start has the whole folder from `init`.
+        CONFIGURATION.parent.mkdir(exist_ok=True)
+        CONFIGURATION.with_name("new").touch()
     while True:
         if content := fetch_configuration(host.name):
             with suppress(OSError):  # The disk may be full.

@@ -1,13 +1,13 @@
 """Decide how a node without a Raft log enters its cluster.
 
-Such a node is new, or has lost its votes and acknowledged entries.  A fresh copy of its folder looks the same in both cases, so the node
-ignores Raft until its peers have answered:
+Such a node is new, or has lost its votes and acknowledged entries.  It ignores Raft until its peers have answered:
 
-- If a majority, counting this node, has no entry and no node shows an earlier one, the founders start the cluster.
+- If a majority, counting this node, has no entry and no node shows an earlier one, the founders start the cluster.  A founder takes part
+  only with the file `new` from `init`, so nodes that got back their `node.json` after a lost disk never start an empty cluster.
 - If the leader lists this node, the node has itself removed and added again, as in `damaged.py`.  A late founder does this too.
 - If the leader does not list it, the node waits for `members add`.
 
-Limit: a majority of fresh folders that reaches no other node looks like a new cluster.
+Limit: a majority of whole folders that were copied before the first start, and that reaches no other node, looks like a new cluster.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from ...wal.segment import FIRST_FRAME, FRAME_SIZE
 from ..damaged import LOG, MARK, SNAPSHOT, DamagedNode
 from ..health import Mode
 from ..store import ContentStore
-from .installation import EPOCH
+from .installation import EPOCH, NEW
 
 EMPTY = FIRST_FRAME + FRAME_SIZE
 """The largest size in bytes of a log without records."""
@@ -40,7 +40,8 @@ ROUNDS = 3
 
 ADVICE = (
     "it has no log, so it does not vote; start the other nodes, and it rejoins once they have a leader; "
-    "for a new node, follow ADD NODE; if they are not a majority, follow RESTORE in recovery-runbook.txt"
+    "for a new node, follow ADD NODE; if they are not a majority, follow RESTORE in recovery-runbook.txt; "
+    f"the first start of a cluster needs the file {NEW} that init puts beside node.json"
 )
 
 

@@ -11,11 +11,12 @@ from errno import EACCES, EADDRINUSE
 from pathlib import Path
 from secrets import randbelow
 
+from ....properties._support.syncing import sync_path
 from ....real.service.auth import new_secret, public_key
 from ....real.service.protocol import Address
 from ..keys import KeyRing
 from .errors import BadInputError
-from .installation import CLUSTER, LOG, NODE, OPERATOR, Cluster, Node, Operator, write
+from .installation import CLUSTER, LOG, NEW, NODE, OPERATOR, Cluster, Node, Operator, write
 from .output import show
 
 OPERATOR_NAME = "operator"
@@ -70,6 +71,9 @@ def _write_files(folder: Path, addresses: dict[str, str], options: Namespace) ->
             operators={OPERATOR_NAME: public_key(operator).hex()},
         )
         write(folder / name / NODE, process)
+        if name != LOG:
+            (folder / name / NEW).touch()
+            sync_path(folder / name)
     write(folder / OPERATOR, Operator(OPERATOR_NAME, operator.hex()))
     public = {issuer: key.hex() for issuer, key in keys.public.items()}
     registrar = keys.registrar_public.hex()
@@ -81,6 +85,7 @@ def _remove_files(folder: Path, names: Iterable[str]) -> None:
     for name in names:
         with suppress(OSError):
             (folder / name / NODE).unlink(missing_ok=True)
+            (folder / name / NEW).unlink(missing_ok=True)
             (folder / name).rmdir()
     for name in (OPERATOR, CLUSTER):
         with suppress(OSError):

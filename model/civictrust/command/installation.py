@@ -8,9 +8,10 @@
     DIR/endorsed.json    the documents whose bundles outlast a rotation of the secrets
     DIR/restore.json     the last restore that was made from this folder
     DIR/n1/node.json     one process's configuration and secrets (the folder can be moved to another machine)
+    DIR/n1/new           an empty file from `init`, which lets the node found the cluster; it is removed with the first commit
     DIR/n1/data/         that process's data, with `epoch.json` after a restore, and `reapply.json` until its revocations are logged
 
-Each file is a JSON object with a versioned `format` and a `checksum` of the other fields.  A file with a wrong checksum is refused, because
+The other files are JSON, with a versioned `format` and a `checksum` of the other fields.  A file with a wrong checksum is refused, because
 one flipped bit in an address or key could make a node diverge.
 """
 
@@ -41,6 +42,7 @@ __all__ = [
     "EPOCH",
     "LOCK",
     "LOG",
+    "NEW",
     "NODE",
     "OPERATOR",
     "REAPPLY",
@@ -70,6 +72,9 @@ ENDORSED, EPOCH, RESTORE, REAPPLY = "endorsed.json", "epoch.json", "restore.json
 
 DATA, LOCK = "data", "lock"
 """The names of the data directory and the lock file in a process's folder."""
+
+NEW = "new"
+"""The name of the file in a node's folder that shows that the node has never been part of a running cluster."""
 
 LOG = "log"
 """The name of the transparency log's process."""

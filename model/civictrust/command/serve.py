@@ -29,7 +29,7 @@ from ..store import ContentStore
 from .admission import EmptyNode, had_log, has_log, is_empty
 from .arguments import ELECTION_TIMEOUT, GOOD, INTERRUPTED, PREFIX
 from .errors import BadInputError, UnhealthyError
-from .installation import DATA, LOCK, LOG, NODE, Node, parse_address, read, refuse_retired
+from .installation import DATA, LOCK, LOG, NEW, NODE, Node, parse_address, read, refuse_retired
 from .output import show
 from .served_log import LogHost, ServedLog
 from .served_node import ServedNode
@@ -153,7 +153,8 @@ def _choose_program(node: Node, service: WatchedHost, data: Path) -> Program:
     async def admit(host: Host) -> bool:
         if has_log(data):
             return node.name not in node.founders
-        return await EmptyNode(host, node.founders, founded=had_log(data, disk)).wait_for_admission()
+        was_reinstalled = node.name in node.founders and not data.with_name(NEW).exists()
+        return await EmptyNode(host, node.founders, founded=was_reinstalled or had_log(data, disk)).wait_for_admission()
 
     async def run_node(host: Host) -> None:
         if damage is not None:

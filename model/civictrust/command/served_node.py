@@ -7,6 +7,7 @@ from contextlib import suppress
 import msgspec
 import trio
 
+from ....properties._support.syncing import sync_path
 from ....properties.history import Value
 from ....sim.host import Host, Message
 from ...raft import Config
@@ -16,6 +17,7 @@ from ..keys import KeyRing
 from ..ledger import RESERVED
 from ..node import LOCAL, SWEEP, CivicTrustNode
 from .admission import leads_member, request_status
+from .installation import NEW
 from .lost_revocations import PendingRevocations
 from .roster import RosterAdministration, read_choices
 from .symptoms import WatchedHost
@@ -92,6 +94,16 @@ class ServedNode(CivicTrustNode):
                 await self.submit(f"{RESERVED}reapply {command!r}", command)
             await trio.sleep(PAUSE)
 
+    async def _remove_new_mark(self) -> None:
+        """Give up the right to found the cluster, once an entry is committed.  Before that, a crash must leave the right intact."""
+        mark = self._service.data.with_name(NEW)
+        while mark.exists():
+            await trio.sleep(SWEEP)
+            if self.raft.core.commit:
+                with suppress(OSError):  # The loop repeats the attempt.
+                    mark.unlink()
+                    sync_path(mark.parent)
+
     async def _answer_write(self, message: Message) -> None:
         symptoms = self._service.symptoms
         symptoms.begin_write(message)
@@ -115,6 +127,7 @@ class ServedNode(CivicTrustNode):
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(super()._run_maintenance)
                 nursery.start_soon(self._submit_pending_revocations)
+                nursery.start_soon(self._remove_new_mark)
                 while True:
                     await trio.sleep(SWEEP)
                     host.peers = tuple(name for name in configured if name in self.raft.members) or configured

@@ -57,6 +57,23 @@ def test_a_node_without_its_log_does_not_elect_one_that_missed_a_revocation(made
 
 
 @pytest.mark.real_time
+@pytest.mark.smoke
+def test_a_majority_of_reinstalled_nodes_does_not_start_an_empty_cluster(made):
+    assert made.run("keys", "revoke", "registry").code == 0
+    until(lambda: not list(made.folder.glob("*/new")), "no node may found the cluster any more")
+    made.end()
+    for name in ("n1", "n2"):
+        for path in list((made.folder / name).iterdir()):
+            if path.is_dir():
+                shutil.rmtree(path)
+            elif path.name != "node.json":
+                path.unlink()
+    made.start("n1", "n2")
+    assert made.run("keys", "list", "--timeout", 4).code == 2  # An empty cluster would list the revoked key as active.
+    assert "follow RESTORE" in made.run("status").output
+
+
+@pytest.mark.real_time
 def test_dead_disk(made, tmp_path):
     victim = made.leader()
     copy = shutil.copy(made.folder / victim / "node.json", tmp_path)
@@ -159,7 +176,7 @@ def test_the_only_founder_of_a_grown_cluster_does_not_found_it_again(tmp_path):
     with cluster(tmp_path / "cluster", "--nodes", 1, start=False) as made:
         first, second = _choose_ports(Namespace(nodes=1, port=0, host="127.0.0.1"))
         assert made.run("address", f"n2=127.0.0.1:{first}", f"n3=127.0.0.1:{second}").code == 0
-        made.start("n1")  # Its folder is the same as after DEAD DISK.
+        made.start("n1")  # Its folder is like a copy from before the first start.
         assert made.run("keys", "list", "--timeout", 4).code == 2
         made.start("n2")
         assert made.leader() == "n1"
