@@ -37,13 +37,17 @@ RETURNS = {
 """The conventions for the result of a cas, each with its description for users."""
 
 
-def rejected(operations: Sequence[Operation], attempts: AbstractSet[str] = ATTEMPTS, *, returns: str = "") -> Sequence[Operation]:
+def rejected(
+    operations: Sequence[Operation], attempts: AbstractSet[str] = ATTEMPTS, *, returns: str = "", initial: Value = None
+) -> Sequence[Operation]:
     """Return the operations with each rejected attempt changed to `fail`.  `returns` is a key of `RETURNS`, or empty to infer it.
+
+    `initial` is the first value of the register, which a cas may return although no operation names it.
 
     Raises:
         SpecificationError: the results do not show whether some cas was rejected.
     """
-    found = _rejected_ids(operations, attempts, returns)
+    found = _rejected_ids(operations, attempts, returns, initial)
     if not found:
         return operations
     return [_reject(one) if one.id in found else one for one in operations]
@@ -103,7 +107,7 @@ def doubt_about(operations: Sequence[Operation]) -> str:
     return ""
 
 
-def _rejected_ids(operations: Sequence[Operation], attempts: AbstractSet[str], returns: str) -> AbstractSet[int]:
+def _rejected_ids(operations: Sequence[Operation], attempts: AbstractSet[str], returns: str, initial: Value = None) -> AbstractSet[int]:
     """Return the ids of the rejected attempts."""
     found, swaps = set(), []
     for one in operations:
@@ -114,7 +118,7 @@ def _rejected_ids(operations: Sequence[Operation], attempts: AbstractSet[str], r
         elif _unkeyed_result(one) is False:
             found.add(one.id)
     if swaps:
-        found |= _find_rejected(swaps, returns) if returns else _infer_rejected(swaps, operations)
+        found |= _find_rejected(swaps, returns) if returns else _infer_rejected(swaps, operations, initial)
     return found
 
 
@@ -154,7 +158,7 @@ def _find_rejected(swaps: Sequence[_CompareAndSet], returns: str) -> set[int]:
     return {one.operation.id for one in swaps if not equal_with_types(one.result, one.old if returns == "old" else one.new)}
 
 
-def _infer_rejected(swaps: Sequence[_CompareAndSet], operations: Sequence[Operation]) -> set[int]:
+def _infer_rejected(swaps: Sequence[_CompareAndSet], operations: Sequence[Operation], initial: Value) -> set[int]:
     """Infer the convention, and return the ids of the rejected swaps.
 
     Raises:
@@ -165,7 +169,7 @@ def _infer_rejected(swaps: Sequence[_CompareAndSet], operations: Sequence[Operat
         conventions.insert(0, "changed")
     if not conventions:
         # No convention fits every result.  The results may be register values, or version numbers that look like values.
-        known = _register_values(swaps, operations)
+        known = _register_values(swaps, operations) | {(type(initial), initial)}
         if all((type(one.result), one.result) in known for one in swaps):
             conventions = ["old", "new", "nothing"]
         elif any(equal_with_types(one.result, 0) for one in swaps):

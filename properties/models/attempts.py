@@ -56,4 +56,6 @@ def mark_all_rejections(specification: Specification, operations: Sequence[Opera
         SpecificationError: The results do not show whether some cas was rejected.
     """
     model = find_attempt_model(specification)
-    return operations if model is None else rejected(operations, returns=getattr(model, "cas_returns", ""))
+    if model is None:
+        return operations
+    return rejected(operations, returns=getattr(model, "cas_returns", ""), initial=model.initial)

@@ -133,6 +133,13 @@ def test_an_unexpected_cas_result_gets_a_hint(tmp_path: Path) -> None:
         judged(tmp_path, "cas-register", *calls, options={"cas-returns": "rows"})
 
 
+def test_a_cas_that_returns_the_initial_value_is_not_taken_for_a_success(tmp_path: Path) -> None:
+    calls: tuple[Call, ...] = (("cas", [1, 2], "ok", 5), ("read", None, "ok", 2))
+    with pytest.raises(ReadError, match="cas-returns=old"):
+        judged(tmp_path, "cas-register", *calls, options={"initial": 5})
+    assert judged(tmp_path, "cas-register", *calls, options={"initial": 5, "cas-returns": "old"}).status is Status.INVALID
+
+
 # -- stores, names, types, times --------------------------------------------------------------
 
 
