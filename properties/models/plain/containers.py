@@ -47,7 +47,7 @@ def _call(attempt: Attempt, method: Any, table: Any, arguments: Sequence[Any], k
 
 
 def _get_keys(table: Any) -> Collection[Any]:
-    return dict.keys(table) if isinstance(table, dict) else table  # type: ignore[no-any-return]
+    return dict.keys(table) if isinstance(table, dict) else table
 
 
 class _Keys(KeysView[Any]):
