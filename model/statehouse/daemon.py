@@ -52,7 +52,7 @@ async def live(
     Args:
         settings: The daemon's settings.
         log: Called with each log line.
-        create: Create a store if the directory has none, as in a simulated host's first start.  A lost store then goes unnoticed.
+        create: Create a store if there is none.  A lost store then goes unnoticed.
         stop: An event that starts a clean shutdown.
         ready: Called with the listening address once clients can connect.
         build: The version that the daemon reports.
