@@ -4,6 +4,7 @@ import asyncio
 import importlib
 import json
 import queue
+import re
 import socket
 import sys
 import threading
@@ -21,6 +22,8 @@ from killpoint import KeyTheft, Scenario, faults, operation, unique
 from killpoint.cli import main
 from killpoint.explore.explain.failure import explain_failure
 from killpoint.explore.explain.table import budget
+from killpoint.explore.explain.table.values import Values
+from killpoint.explore.explain.trees.rows import STORY_STEPS
 from killpoint.explore.explain.wrong_answer import find_wrong_answer
 from killpoint.properties import KeyValue, Linearizable, Register, RevocationEnforced
 from killpoint.report.answers.text import describe_step
@@ -499,6 +502,52 @@ def test_joined_rows_do_not_spread_the_requests_of_one_host_over_all():
 def test_the_trees_of_a_story_are_the_answer_to_trace():
     played = play(Journal)
     assert [describe_step(row) for row in played.explain().story.requests] == [row["step"] for row in played.ask("trace")]
+
+
+@pytest.fixture
+def framework(tmp_path, monkeypatch):
+    """Return an installed package whose `handle` makes 200 calls."""
+    folder = tmp_path / "site-packages"
+    folder.mkdir()
+    source = "def double(number):\n    return 2 * number\ndef handle():\n    for number in range(200):\n        double(number)\n"
+    (folder / "tinyframework.py").write_text(source)
+    monkeypatch.syspath_prepend(folder)
+    yield importlib.import_module("tinyframework")
+    del sys.modules["tinyframework"]
+
+
+def test_a_story_copies_only_the_values_of_a_package_that_it_shows(framework, monkeypatch):
+    async def program(host):
+        while True:
+            message = await host.receive()
+            framework.handle()
+            message.reply(None)
+
+    def take(self, value, name=""):
+        if name == "number":
+            copied.add(value)
+        return real_take(self, value, name)
+
+    copied, real_take = set(), Values.take
+    monkeypatch.setattr(Values, "take", take)
+    steps = list_steps(explain(with_host(program)).story, "7001")
+    shown = [(row.text, row.outcome) for row in steps if row.text.startswith("double")]
+    assert len(shown) > 50
+    assert shown == [(f"double(number={number})", f"-> {2 * number}") for number in range(len(shown))]
+    assert max(copied) < STORY_STEPS
+
+
+def test_a_parameter_whose_name_is_a_known_secret_is_shown_once():
+    def look(q8Zr2LmX0pVb7TnK):
+        return q8Zr2LmX0pVb7TnK
+
+    async def program(host):
+        settings = {"api_token": "q8Zr2LmX0pVb7TnK"}
+        while True:
+            (await host.receive()).reply(look(None) and settings["api_token"])
+
+    [row] = [row for row in list_steps(explain(with_host(program)).story, "7001") if "look(" in row.text]
+    assert re.search(r"look\(\*{3}\w{4}=None\)", row.text), row.text
 
 
 def test_a_request_keeps_the_requests_that_follow_its_first_steps():

@@ -8,7 +8,7 @@ from dataclasses import fields, replace
 from ...properties._secrets.masking import mask, mask_document
 from .rows import AnswerRow, WriteRow
 
-__all__ = ["mask_rows"]
+__all__ = ["mask_named", "mask_rows"]
 
 
 def mask_rows[Row: AnswerRow](rows: Sequence[Row]) -> tuple[Row, ...]:
@@ -18,7 +18,7 @@ def mask_rows[Row: AnswerRow](rows: Sequence[Row]) -> tuple[Row, ...]:
         document = {each.name: getattr(row, each.name) for each in fields(row)}
         for key in ("arguments", "values"):
             if key in document:
-                document[key] = tuple((name, _mask_named(name, text)) for name, text in document[key])
+                document[key] = tuple((name, mask_named(name, text)) for name, text in document[key])
         # A label in quotes would be taken for another secret.
         if isinstance(row, WriteRow) and row.name and isinstance(row.value, str) and "***" not in row.value:
             document["value"] = mask(row.value, row.name.rpartition(".")[2])
@@ -26,6 +26,6 @@ def mask_rows[Row: AnswerRow](rows: Sequence[Row]) -> tuple[Row, ...]:
     return tuple(replace(row, **document) for row, document in zip(rows, mask_document(documents), strict=True))
 
 
-def _mask_named(name: str, text: str) -> str:
+def mask_named(name: str, text: str) -> str:
     """Mask the text of a value as in an assignment, so that its quotes are not taken for a part of the secret."""
-    return mask(f"{name}={text}").removeprefix(f"{name}=")
+    return mask(f"{name}={text}").removeprefix(f"{mask(name)}=")  # the name may equal a string that counts as secret

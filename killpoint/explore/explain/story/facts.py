@@ -19,6 +19,7 @@ from ..questions.question import Question
 from ..table.events import Span
 from ..table.functions import TreeRecorder, find_task_origin
 from ..trees.choice import plan_budget
+from ..trees.rows import STORY_STEPS
 
 __all__ = ["Site", "Stay", "StoryRecorder", "Visit", "is_spinning"]
 
@@ -83,6 +84,8 @@ class StoryRecorder(TreeRecorder):
         waits: The lines of the stacks that wait at the end of the run.
         origins: The stack that created the latest task that a new exception has ended, by the host and the type of that exception.
     """
+
+    shown_steps = STORY_STEPS
 
     def __init__(self, record: Record, end: float, stop: Callable[[], bool]) -> None:
         super().__init__(Question("errors"), plan_budget(record, end), end, decisions=True)

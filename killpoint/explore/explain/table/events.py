@@ -14,7 +14,10 @@ from ..changes.snapshots import Node
 from ..changes.statements import Statement
 from ..changes.tracer import Call
 
-__all__ = ["Change", "Decision", "Effect", "Event", "Misread", "Named", "Output", "Part", "SeenCall", "Span", "Table"]
+__all__ = ["RECEIVERS", "Change", "Decision", "Effect", "Event", "Misread", "Named", "Output", "Part", "SeenCall", "Span", "Table"]
+
+RECEIVERS = ("self", "cls")
+"""The parameters that a request tree does not show."""
 
 Named = tuple[tuple[str, object], ...]
 """The names and the copies of some variables."""
@@ -103,7 +106,7 @@ class Span(_Parent):
 
 @dataclass(eq=False)
 class SeenCall(Event):
-    """The call of a function, with copies of its values.  `errors` has the last exception at each offset."""
+    """The call of a function, with copies of its values if it `has_values`.  `errors` has the last exception at each offset."""
 
     call: Call
     arguments: Named
@@ -112,6 +115,7 @@ class SeenCall(Event):
     ended: float | None = None
     count: int = 1
     errors: dict[int, object] = field(default_factory=dict)
+    has_values: bool = True
 
 
 @dataclass(eq=False, slots=True)

@@ -10,6 +10,7 @@ import asyncio
 import sys
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from contextlib import suppress
+from itertools import islice
 from math import inf
 from types import FrameType, TracebackType
 from typing import Any
@@ -30,7 +31,7 @@ from ..questions.question import Question
 from ..races.files import is_observed
 from .budget import Budget
 from .errors import ErrorRecorder, Flight
-from .events import Change, Event, Output, Part, SeenCall, Span, Table
+from .events import RECEIVERS, Change, Event, Output, Part, SeenCall, Span, Table
 from .variables import Variables
 
 __all__ = ["TRANSPORTS", "TreeRecorder", "TrialRecorder", "find_task_origin", "is_subject"]
@@ -77,7 +78,11 @@ class TreeRecorder(ErrorRecorder):
         is_cut: Whether a limit has ended the tracing of functions and exceptions.
         raising: The cause under which each host has last met an exception.
         variables: The recorder of the variables, or None to leave them out.
+        shown_steps: The steps that a tree will show of each cause, or None for all.  The values of a package's later calls are not
+            copied, because that would be most of the cost of tracing a framework.
     """
+
+    shown_steps: int | None = None
 
     def __init__(
         self, question: Question, budget: Budget, end: float = inf, *, decisions: bool = False, tracer: Tracer | None = None
@@ -121,11 +126,18 @@ class TreeRecorder(ErrorRecorder):
             return
         cause = self.causes.find_current()
         is_kept = self.budget.spend("functions", cause, _CALL_WORK)
-        self._running[call] = SeenCall(call, self.values.take_arguments(frame, call) if is_kept else ()), {}
-        if is_kept:
-            self.add(self._running[call][0], call.host)
-            part = self._list_parts(call, cause)[-1]
-            part.is_continued = part.is_idle = False
+        seen = SeenCall(call, (), has_values=not package)
+        self._running[call] = seen, {}
+        if not is_kept:
+            return
+        self.add(seen, call.host)
+        part = self._list_parts(call, cause)[-1]
+        part.is_continued = part.is_idle = False
+        if not package:  # all values of the user's functions are searched for secrets
+            seen.arguments = self.values.take_arguments(frame, call)
+        elif self.shown_steps is None or part in islice(cause.walk(), self.shown_steps):  # a step never moves forward
+            seen.has_values = True
+            seen.arguments = self.values.take_arguments(frame, call, omitted=RECEIVERS)
 
     def _list_parts(self, call: Call | None, cause: Span) -> list[Part]:
         """Return the parts of a call and its callers under a cause, outermost first.  Create those that are missing."""

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import math
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
+from collections.abc import Container
 from itertools import islice
 from types import FrameType, FunctionType, MethodType
 from typing import Any
 
 from ....properties._secrets.masking import LONGEST_SECRET, mask, mask_bytes, note_text
 from ....properties.rendering import abbreviate_literals
+from ....report.answers.masking import mask_named
 from ....report.answers.rows import CallRow
 from ....report.formatting import short
 from ....report.value_secrets import note_named_secrets
@@ -58,27 +60,29 @@ class Values(Copier):
         else:
             note_named_secrets(value, name)
 
-    def take_arguments(self, frame: FrameType, call: Call) -> Named:
+    def take_arguments(self, frame: FrameType, call: Call, omitted: Container[str] = ()) -> Named:
         """Copy the arguments of a call that starts."""
-        return tuple((name, self.take(call.function.scope.find(frame, (name,)).value, name)) for name in call.function.parameters)
+        names = [name for name in call.function.parameters if name not in omitted]
+        return tuple((name, self.take(call.function.scope.find(frame, (name,)).value, name)) for name in names)
 
     def note_error(self, seen: SeenCall, frame: FrameType, error: object) -> None:
         """Keep an exception, in case it ends a call."""
-        seen.result = seen.errors[frame.f_lasti] = self.take(error)
+        if seen.has_values:
+            seen.result = seen.errors[frame.f_lasti] = self.take(error)
 
     def note_end(self, seen: SeenCall, frame: FrameType, result: object, *, raised: bool) -> None:
         """Keep the outcome of a call."""
         seen.raised, seen.ended = raised, self._tracer.world.now
         if raised:  # a `finally` may have caught another exception since
             seen.result = seen.errors.get(frame.f_lasti, seen.result)
-        else:
+        elif seen.has_values:
             seen.result = self.take(result)
 
     def format(self, snapshot: object, name: str = "", width: int = _WIDTH) -> str:
         """Mask a copy, also by the name of its variable, and then cut it."""
         limit = _UNLIMITED if self._full else width
         if isinstance(snapshot, Formatted):
-            text = mask(f"{name}={snapshot}").removeprefix(f"{name}=")
+            text = mask_named(name, snapshot)
             return short(text if self._full else abbreviate_literals(text), 2 * limit)
         if isinstance(snapshot, float):  # rounding would contradict the comparisons beside it
             return repr(snapshot)

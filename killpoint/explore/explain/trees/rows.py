@@ -17,17 +17,17 @@ from ....report.run_secrets import note_run_secrets
 from ....report.segments import carries_data, segment_of
 from ....report.wire import label_server_traffic
 from ..changes.snapshots import describe_change, is_opaque
-from ..table.events import Change, Event, Misread, Output, Part, Span
+from ..table.events import RECEIVERS, Change, Event, Misread, Output, Part, Span
 from ..table.functions import TreeRecorder
 from ..table.transfers import list_transfers
 from ..transfer_rows import TransferDecoder
 
-__all__ = ["Formatter"]
+__all__ = ["STORY_STEPS", "Formatter"]
 
 _DEEPEST = 60
 """The levels of functions below one cause."""
 
-_MOST_REQUESTS, _MOST_STEPS = 50, 60
+_MOST_REQUESTS, STORY_STEPS = 50, 60
 """The calls, starts and requests after which a story gets no further tree, and the steps that it has of each."""
 
 _LAST_REQUESTS, _FEWEST_TREES = 10, 4
@@ -166,7 +166,7 @@ class Formatter:
 
     def _describe_function(self, span: Part, row: TraceRow) -> None:
         seen, row.kind = span.seen, "function"
-        shown = tuple((name, value) for name, value in seen.arguments if name not in ("self", "cls") and not is_opaque(value))
+        shown = tuple((name, value) for name, value in seen.arguments if name not in RECEIVERS and not is_opaque(value))
         [call] = mask_rows([self._recorder.values.format_call(replace(seen, arguments=() if span.is_continued else shown))])
         row.source, row.call = call.source, call.number
         if span.is_continued:
@@ -200,7 +200,7 @@ class Formatter:
 
     def list_first_trees(self, roots: Sequence[Span]) -> tuple[list[TraceRow], int]:
         """Return the trees of a story, and the number of the other requests and calls of the run."""
-        rows = self.list_trees(roots, _MOST_STEPS, _MOST_STEPS, _MOST_REQUESTS)
+        rows = self.list_trees(roots, STORY_STEPS, STORY_STEPS, _MOST_REQUESTS)
         total = sum(span.kind != "start" and not self.is_set_up(span) for span in self._recorder.table.causes)
         return rows, max(total - sum(row.count for row in rows if row.kind in ("call", "request")), 0)
 
