@@ -291,6 +291,9 @@ class History(Sequence[Event]):
     invoked: bool = True
     """Whether invocations were recorded.  If not, each operation is assumed to begin as early as possible."""
 
+    has_guessed_unit: bool = False
+    """Whether the file named no unit for its times, and they were scaled because they look like Unix times."""
+
     def __init__(self, events: Iterable[Event]) -> None:
         self._events: tuple[Event, ...] = tuple(map(normalize_event, events))
         self._operations: tuple[Operation, ...] | None = tuple(_pair_into_operations(self._events))

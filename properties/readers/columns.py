@@ -51,6 +51,7 @@ class Columns:
     others: list[Incident | Observe] = field(default_factory=list)
     keyed: bool = False
     invoked: bool = True
+    has_guessed_unit: bool = False
 
 
 class ColumnHistory(History):
@@ -60,6 +61,7 @@ class ColumnHistory(History):
         self._columns = columns
         self.keyed = columns.keyed
         self.invoked = columns.invoked
+        self.has_guessed_unit = columns.has_guessed_unit
 
     @cached_property
     def _events(self) -> tuple[Event, ...]:  # type: ignore[override]  # built on first use

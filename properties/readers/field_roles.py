@@ -194,10 +194,12 @@ class Times:
         self._unit = UNITS["ns"]
         return parse_iso_date(name, time)
 
-    def infer_unit(self, first: float, last: float, count: int) -> None:
-        """Infer the unit from the range of `count` timestamps, unless it is already known."""
-        if not self._unit and not self._fractions:
-            self._unit = unit_of(int(first), int(last), count)
+    def infer_unit(self, first: float, last: float, count: int) -> bool:
+        """Infer an unknown unit from the range of `count` timestamps.  Return True if that gives another unit than nanoseconds."""
+        if self._unit or self._fractions:
+            return False
+        self._unit = unit_of(int(first), int(last), count)
+        return self._unit > 1
 
     def to_nanoseconds(self, time: float) -> int:
         """Convert a duration to nanoseconds.  Call this only after all times have been read."""

@@ -115,7 +115,8 @@ def read_spans(elements: RecordSource, path: str, *, ignored: Collection[str] = 
     if halt is not None and halt < len(spans):
         raise ReadError("here begins the operation that was looked for", path, spans[halt].line)
     recording, start = Recording(), spans[0].called
-    times.infer_unit(start, max(span.called if span.returned is None else span.returned for span in spans), 2 * len(spans))
+    end = max(span.called if span.returned is None else span.returned for span in spans)
+    has_guessed_unit = times.infer_unit(start, end, 2 * len(spans))
     for time, ends, place, process in _intervals_to_events(spans, path):
         span = spans[place]
         kind, value = (span.ending, span.result) if ends else ("invoke", span.argument)
@@ -123,7 +124,9 @@ def read_spans(elements: RecordSource, path: str, *, ignored: Collection[str] = 
             recording.add(process, kind, span.function, value, span.key, span.error if ends else None, times.to_nanoseconds(time - start))
         except ValueError as wrong:
             raise ReadError(str(wrong), path, span.line) from None
-    return recording.build_history(path)
+    history = recording.build_history(path)
+    history.has_guessed_unit = has_guessed_unit
+    return history
 
 
 @lru_cache(1024)

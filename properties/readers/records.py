@@ -382,6 +382,7 @@ class Recording:
         known = [time for time in times if time > TIMELESS]
         unit = unit_of(int(min(known)), int(max(known)), len(known)) if known else 1
         if unit > 1:
+            self._columns.has_guessed_unit = True
             for place, time in enumerate(times):
                 if time > TIMELESS:
                     times[place] = time * unit

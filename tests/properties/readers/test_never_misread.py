@@ -106,8 +106,8 @@ STALE = ((0, "write", 7, 0.0), (0, "write", 8, 0.5), (1, "read", 7, 3.0))
 
 
 @pytest.mark.parametrize("form", ["json lines", "json", "edn", "table"])
-@pytest.mark.parametrize(("name", "unit"), [*(("time", 10**digits) for digits in (9, 6, 3, 0)), ("time_ms", 10**3), ("ts", 10**6)])
-def test_the_unit_of_unix_timestamps_is_inferred(form: str, name: str, unit: int, tmp_path: Path) -> None:
+@pytest.mark.parametrize(("name", "unit"), [("time", 10**9), ("time_us", 10**6), ("time_ms", 10**3), ("time_s", 1)])
+def test_staleness_is_measured_in_the_named_unit(form: str, name: str, unit: int, tmp_path: Path) -> None:
     """The read is two and a half seconds behind; in whole seconds, three."""
     rows = []
     for process, function, value, at in STALE:
@@ -119,15 +119,48 @@ def test_the_unit_of_unix_timestamps_is_inferred(form: str, name: str, unit: int
     assert status(tmp_path, ALL[form](rows), "register", consistency="staleness=9") is Status.VALID
 
 
-@pytest.mark.parametrize("unit", [10**9, 10**6, 10**3, 1])
-def test_the_unit_is_inferred_for_one_record_operations(unit: int, tmp_path: Path) -> None:
+@pytest.mark.parametrize(("suffix", "unit"), [("", 10**9), ("_us", 10**6), ("_ms", 10**3), ("_s", 1)])
+def test_one_record_operations_name_their_unit(suffix: str, unit: int, tmp_path: Path) -> None:
     rows: list[Row] = []
     for process, function, value, at in ((0, "write", 7, 0.0), (0, "write", 8, 1.0), (1, "read", 7, 4.0)):
         start, end = (round((YEAR_2026 + time) * unit) for time in (at, at + 0.1))
-        rows.append({"client": process, "op": function, "value": value, "start": start, "end": end})
+        rows.append({"client": process, "op": function, "value": value, f"start{suffix}": start, f"end{suffix}": end})
     for form in ("json lines", "json", "table"):
         assert status(tmp_path, ALL[form](rows), "register", consistency="staleness=1") is Status.INVALID
         assert status(tmp_path, ALL[form](rows), "register", consistency="staleness=9") is Status.VALID
+
+
+@pytest.mark.parametrize("form", ["json lines", "edn", "table"])
+@pytest.mark.parametrize("unit", [10**6, 10**3, 1])
+def test_a_guessed_unit_only_scales_the_shown_times(form: str, unit: int, tmp_path: Path) -> None:
+    """In microseconds, these are also the nanoseconds of a monotonic clock after 20 days.  The read would then be 2.5 ms behind."""
+    rows = []
+    for process, function, value, at in STALE:
+        for kind, later in (("invoke", 0.0), ("ok", 0.01)):
+            told = None if function == "read" and kind == "invoke" else value
+            rows.append({"process": process, "type": kind, "f": function, "value": told, "time": round((YEAR_2026 + at + later) * unit)})
+    file = tmp_path / "history"
+    file.write_text(ALL[form](rows))
+    write, _, read = read_history(file).operations
+    assert read.invoked_at - write.invoked_at == pytest.approx(3)
+    assert check(file, "register").status is Status.INVALID
+    with pytest.raises(ReadError, match=r"staleness needs the unit of the times.*time_ns"):
+        check(file, "register", consistency="staleness=1")
+
+
+@pytest.mark.parametrize(("suffix", "is_refused"), [("", True), ("_ns", False)])
+def test_a_lease_is_not_judged_in_a_guessed_unit(suffix: str, is_refused: bool, tmp_path: Path) -> None:
+    """A second holder comes after 0.1 s of a lease of 10 s.  In microseconds, that would be 100 s."""
+    rows = []
+    for token, begin in enumerate((YEAR_2026 * 10**6, YEAR_2026 * 10**6 + 10**8), 1):
+        rows.append({"client": token, "op": "acquire", "result": token, f"start{suffix}": begin, f"end{suffix}": begin + 10**6})
+    file = tmp_path / "history"
+    file.write_text(ALL["json lines"](rows))
+    if is_refused:
+        with pytest.raises(ReadError, match="lease needs the unit of the times"):
+            check(file, "lease", options={"duration": 10})
+    else:
+        assert check(file, "lease", options={"duration": 10}).status is Status.INVALID
 
 
 def test_relative_nanoseconds_are_not_rescaled() -> None:
