@@ -293,8 +293,8 @@ def test_a_crash_while_sqlite_shrinks_its_file_costs_nothing(monkeypatch):
     statements = []
 
     class Shrinking(Small):
-        def _recover(self, log):
-            super()._recover(log)
+        def _recover(self, log, create):
+            super()._recover(log, create)
             database = self._storage._writer
             if not self.commit_ts:  # leave the file mostly unused
                 database.execute("begin; create table filler as select zeroblob(120000); drop table filler; commit")
