@@ -46,6 +46,6 @@ class Jobs(Scenario):
     async def put(self, client: Client, job: int) -> None:
         await ask(client, "put", job)
 
-    @operation(ticket=unique, timeout=10.0)
+    @operation(ticket=unique, timeout=10.0, weight=3)  # keeps the queue short
     async def take(self, client: Client, ticket: int) -> int | None:
         return await ask(client, "take", ticket)
