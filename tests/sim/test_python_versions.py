@@ -183,3 +183,28 @@ def test_a_report_shows_a_frozendict_like_a_dict():
 @pytest.mark.skipif(not hasattr(os, "statx"), reason="needs os.statx")
 def test_statx_does_not_reach_the_real_disk():
     assert "use os.stat instead" in play({"a": lambda host: os.statx(".", os.STATX_SIZE)})["a"][-1]
+
+
+LISTS_LIBRARY = """
+import os, sys
+from killpoint import Cluster, Scenario
+
+def main(host):
+    listed.extend(os.listdir(os.path.dirname(os.__file__)))
+
+listed = []
+with Cluster(type("System", (Scenario,), {"hosts": {"a": main}, "waive": ["shared-state", "host-exited"]})) as cluster:
+    cluster.advance(1)
+print(os.__file__.startswith(sys.argv[1]), "os.py" in listed)
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.smoke
+def test_a_host_lists_the_standard_library_behind_a_symbolic_link(tmp_path):
+    link = tmp_path / "python"
+    link.symlink_to(sys.base_prefix)
+    (tmp_path / "lists.py").write_text(LISTS_LIBRARY)
+    command = [sys.executable, tmp_path / "lists.py", link]
+    done = subprocess.run(command, env=os.environ | {"PYTHONHOME": str(link)}, capture_output=True, text=True, check=False)
+    assert done.stdout == "True True\n", done.stderr
