@@ -292,7 +292,7 @@ class History(Sequence[Event]):
     """Whether invocations were recorded.  If not, each operation is assumed to begin as early as possible."""
 
     has_guessed_unit: bool = False
-    """Whether the file named no unit for its times, and they were scaled because they look like Unix times."""
+    """Whether the file named no unit for its times, and they could be nanoseconds or Unix times in another unit."""
 
     def __init__(self, events: Iterable[Event]) -> None:
         self._events: tuple[Event, ...] = tuple(map(normalize_event, events))

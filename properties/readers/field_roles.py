@@ -16,7 +16,7 @@ from ..history import render
 from .field_names import ANSWERS, FUNCTIONS, GIVEN, PROCESSES, normalize_field_name
 from .json_stream import value_of
 from .records import TRANSACTION
-from .timestamps import unit_of
+from .timestamps import is_unit_ambiguous, unit_of
 
 __all__ = ["SWAPS", "Clock", "Times", "argument_in", "layout_of", "parse_outcome", "role_of"]
 
@@ -195,11 +195,11 @@ class Times:
         return parse_iso_date(name, time)
 
     def infer_unit(self, first: float, last: float, count: int) -> bool:
-        """Infer an unknown unit from the range of `count` timestamps.  Return True if that gives another unit than nanoseconds."""
+        """Infer an unknown unit from the range of `count` timestamps.  Return True if that is a guess."""
         if self._unit or self._fractions:
             return False
         self._unit = unit_of(int(first), int(last), count)
-        return self._unit > 1
+        return is_unit_ambiguous(int(first), int(last))
 
     def to_nanoseconds(self, time: float) -> int:
         """Convert a duration to nanoseconds.  Call this only after all times have been read."""

@@ -31,7 +31,7 @@ from .repair_arguments import fill_in, is_missing
 from .repair_invocations import insert_invocations
 from .repair_processes import OWNED, SyntheticProcesses
 from .rows import MISSING, Rows
-from .timestamps import FIRST_YEAR, close_intervals, compare_with_order, unit_of
+from .timestamps import FIRST_YEAR, close_intervals, compare_with_order, is_unit_ambiguous, unit_of
 from .values import KEYED, argument_of, has_partial_result, result_of
 
 __all__ = [
@@ -380,9 +380,12 @@ class Recording:
         if self.dated or self.in_nanoseconds or not times or TIMELESS < times[0] < FIRST_YEAR:
             return
         known = [time for time in times if time > TIMELESS]
-        unit = unit_of(int(min(known)), int(max(known)), len(known)) if known else 1
+        if not known:
+            return
+        first, last = int(min(known)), int(max(known))
+        self._columns.has_guessed_unit = is_unit_ambiguous(first, last)
+        unit = unit_of(first, last, len(known))
         if unit > 1:
-            self._columns.has_guessed_unit = True
             for place, time in enumerate(times):
                 if time > TIMELESS:
                     times[place] = time * unit

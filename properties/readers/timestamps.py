@@ -13,7 +13,7 @@ from __future__ import annotations
 from .columns import INFO, INVOKE, OTHER, Columns
 from .errors import ReadError, word
 
-__all__ = ["FIRST_YEAR", "OrderError", "close_intervals", "compare_with_order", "unit_of"]
+__all__ = ["FIRST_YEAR", "OrderError", "close_intervals", "compare_with_order", "is_unit_ambiguous", "unit_of"]
 
 TIMELESS = -1
 
@@ -35,10 +35,19 @@ def unit_of(first: int, last: int, count: int) -> int:
     start of a test, so seconds and milliseconds must also be closer together than nanosecond timestamps would be.
     """
     for unit, widest in EPOCHS:
-        each = 10**9 // unit
-        if FIRST_YEAR * each <= first and last < LAST_YEAR * each and last - first < widest * count:
+        if _are_unix_times(first, last, unit) and last - first < widest * count:
             return unit
     return 1
+
+
+def is_unit_ambiguous(first: int, last: int) -> bool:
+    """Return True if integer timestamps from `first` to `last` could be nanoseconds, and also Unix times in another unit."""
+    return any(_are_unix_times(first, last, unit) for unit, _ in EPOCHS)
+
+
+def _are_unix_times(first: int, last: int, unit: int) -> bool:
+    each = 10**9 // unit
+    return FIRST_YEAR * each <= first and last < LAST_YEAR * each
 
 
 class OrderError(ReadError):

@@ -51,8 +51,14 @@ def export(history: History, form: str) -> Export:
     """
     if form not in FORMATS:
         raise ExportError(f"there is no format {form!r}: choose one of {', '.join(FORMATS)}")
-    if form == "jsonl":
-        return _export_jsonl(history)
+    exported = _export_jsonl(history) if form == "jsonl" else _export_foreign(history, form)
+    if not history.has_guessed_unit:
+        return exported
+    note = "the unit of the times was guessed: for staleness or lease, name it in the source, as in time_ms, and convert again"
+    return exported._replace(notes=(*exported.notes, note))
+
+
+def _export_foreign(history: History, form: str) -> Export:
     told, rejections = with_rejections(history)
     exported = FORMATS[form][0](told)
     notes = [f"attempts that returned false are failures there ({rejections})"] if rejections else []

@@ -26,7 +26,7 @@ from ..readers.edn import BYTES
 from ..readers.jsonl import simplify_value, to_json_value
 from ..readers.records import ARGUMENT, DETAIL, HOST, NEMESIS, PROCESS, RESULT, TIME_UNIT
 from ..readers.repair_arguments import is_missing
-from ..readers.timestamps import unit_of
+from ..readers.timestamps import is_unit_ambiguous
 from ..readers.values import argument_of, result_of
 from ..values import SCALARS
 from ..values.parts import list_parts
@@ -100,10 +100,10 @@ def _build_export(history: History, parts: list[bytes]) -> Export:
 
 
 def _resembles_unix_times(history: History) -> bool:
-    """Return True if the reader would infer another unit than nanoseconds for the exported times."""
+    """Return True if the reader would have to guess the unit of the exported times."""
     events = chain(history, _build_missing_completions(history))
     times = [_to_nanoseconds(event.time) for event in events if isinstance(event, Invoke | Complete | Incident)]
-    return unit_of(min(times), max(times), len(times)) > 1
+    return is_unit_ambiguous(min(times), max(times))
 
 
 def _to_nanoseconds(time: float) -> int:

@@ -12,6 +12,7 @@ from killpoint.checking import check
 from killpoint.properties import History, Outcome, Status
 from killpoint.properties.readers import ReadError, read_history
 from killpoint.properties.readers.files import decode
+from killpoint.properties.writers import export
 
 Row = dict[str, object]
 Form = Callable[[list[Row]], str]
@@ -161,6 +162,20 @@ def test_a_lease_is_not_judged_in_a_guessed_unit(suffix: str, is_refused: bool, 
             check(file, "lease", options={"duration": 10})
     else:
         assert check(file, "lease", options={"duration": 10}).status is Status.INVALID
+
+
+@pytest.mark.parametrize("form", ["json lines", "table"])
+def test_sparse_milliseconds_are_not_measured_as_nanoseconds(form: str, tmp_path: Path) -> None:
+    """The read is ten minutes behind.  In nanoseconds, that would be less than a millisecond."""
+    rows: list[Row] = []
+    for number, (function, value) in enumerate((("write", 7), ("write", 8), ("read", 7))):
+        start = (YEAR_2026 + 600 * number) * 1000
+        rows.append({"client": number, "op": function, "value": value, "start": start, "end": start + 5})
+    file = tmp_path / "history"
+    file.write_text(ALL[form](rows))
+    with pytest.raises(ReadError, match="staleness needs the unit of the times"):
+        check(file, "register", consistency="staleness=1")
+    assert "the unit of the times was guessed" in export(read_history(file), "jsonl").notes[-1]
 
 
 def test_relative_nanoseconds_are_not_rescaled() -> None:

@@ -109,7 +109,7 @@ def test_the_result_of_a_call_without_a_key_is_not_read_back_as_its_key(form: st
 
 
 @pytest.mark.parametrize("form", ["edn", "elle"])
-@pytest.mark.parametrize(("start", "end", "is_declared"), [(2.0, 2.0, True), (2.0, 2.001, False), (2e6, 2e6 + 1, True)])
+@pytest.mark.parametrize(("start", "end", "is_declared"), [(2.0, 2.0, True), (2.0, 2.001, True), (5.0, 5.001, False), (2e6, 2e6 + 1, True)])
 def test_nanoseconds_that_look_like_unix_times_keep_their_unit(form: str, start: float, end: float, is_declared: bool) -> None:
     history = History([Invoke(0, start, "0", 0, "read", None), Complete(1, end, "0", 0, Outcome.OK, 1)])
     data = written(history, form)
