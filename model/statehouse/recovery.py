@@ -120,8 +120,12 @@ class DirectoryLock:
         """Raise the error for a directory without a store, and leave it unchanged."""
         with suppress(FileNotFoundError):
             self._check_directory_kind()  # its errors are more precise
+        directory, missing = self._directory.absolute(), f"{STORES[self._kind][0]} is missing or empty"
+        for name in ("history", "snapshots"):
+            if any((directory / name).glob("*")):
+                raise DirectoryError(f"{directory} has lost its latest commits: {missing}, but {name} is not; restore a backup")
         raise DirectoryError(
-            f"{self._directory.absolute()} has no store: {STORES[self._kind][0]} is missing or empty; if you expected data, check "
+            f"{directory} has no store: {missing}; if you expected data, check "
             "STATEHOUSE_DATA_DIR and that its disk is mounted, or restore a backup; to create a new store, run: statehoused --init"
         )
 

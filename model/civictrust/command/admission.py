@@ -41,7 +41,7 @@ ROUNDS = 3
 ADVICE = (
     "it has no log, so it does not vote; start the other nodes, and it rejoins once they have a leader; "
     "for a new node, follow ADD NODE; if they are not a majority, follow RESTORE in recovery-runbook.txt; "
-    f"the first start of a cluster needs the file {NEW} that init puts beside node.json"
+    f"a cluster that has never run needs the file {NEW} from init; in any other, that file would start an empty cluster"
 )
 
 

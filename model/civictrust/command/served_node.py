@@ -97,12 +97,15 @@ class ServedNode(CivicTrustNode):
     async def _remove_new_mark(self) -> None:
         """Give up the right to found the cluster, once an entry is committed.  Before that, a crash must leave the right intact."""
         mark = self._service.data.with_name(NEW)
-        while mark.exists():
+        if not mark.exists():
+            return
+        while True:
             await trio.sleep(SWEEP)
             if self.raft.core.commit:
                 with suppress(OSError):  # The loop repeats the attempt.
-                    mark.unlink()
+                    mark.unlink(missing_ok=True)
                     sync_path(mark.parent)
+                    return
 
     async def _answer_write(self, message: Message) -> None:
         symptoms = self._service.symptoms

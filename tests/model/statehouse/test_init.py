@@ -195,3 +195,16 @@ def test_after_a_crash_the_daemon_starts_or_init_can_be_repeated(storage, keep, 
             break
     assert repeats > 0
     assert not repeated, "a finished --init must be durable"
+
+
+def test_a_store_that_has_lost_only_its_latest_commits_is_not_offered_init(data, storage, capsys):
+    assert main(["--init"]) == 0
+    (data / "snapshots").mkdir(exist_ok=True)
+    (data / "snapshots" / "older").write_bytes(b"records")
+    for path in [*data.glob("events/*"), *data.glob("statehouse.db*")]:
+        path.unlink()
+    capsys.readouterr()
+    assert main([]) == 3
+    message = capsys.readouterr().err
+    assert "has lost its latest commits" in message
+    assert "--init" not in message
