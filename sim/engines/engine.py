@@ -123,6 +123,9 @@ class Engine(Protocol):
     def next_deadline(self) -> float:
         """Return when the next slice is due by the host's clock, or `-inf` if something is runnable now."""
 
+    def list_timers(self) -> list[float]:
+        """Return the seconds until each pending sleep or timeout of the program ends.  This may be called during a slice."""
+
     def suspend(self) -> None:
         """End the current slice early.  Whatever is runnable waits for the next one."""
 

@@ -8,13 +8,16 @@ from typing import Protocol
 from ...properties.history import Value
 from ..noise import keyed_integer
 
-__all__ = ["ANY", "CHILD_POINT", "TRIGGERED", "TWIN", "UNSYNCED", "Aim", "ArmedFault", "Target", "Targeting", "name_twin"]
+__all__ = ["ANY", "CHILD_POINT", "LOOKUP", "TRIGGERED", "TWIN", "UNSYNCED", "Aim", "ArmedFault", "Target", "Targeting", "name_twin"]
 
 ANY = "any"
 """A wildcard.  As a boundary's host it matches every system host.  As a fault's target it means the host that hit the boundary."""
 
 CHILD_POINT = "child:step"
 """A boundary event that matches any scheduling point of a child process.  Schedules store this string, so it cannot change."""
+
+LOOKUP = "name:lookup"
+"""The boundary before a host asks the resolver.  Triggers and `UNSYNCED` do not count it, or stored schedules would run differently."""
 
 UNSYNCED = "disk:unsynced"
 """A boundary event that matches any boundary at which the host's disk holds unsynced changes.
@@ -145,7 +148,8 @@ class Targeting[Machine: Target]:
 
     def hit(self, machine: Machine, *events: str, peer: str = "", body: object = None) -> None:
         """Count a boundary of `machine`, and inject the first fault that is due.  A send or a delivery has a `peer` and a `body`."""
-        if self.watcher is not None and (strike := self.watcher(machine, events[-1], peer, body)) is not None:
+        is_lookup = events[0] == LOOKUP
+        if self.watcher is not None and not is_lookup and (strike := self.watcher(machine, events[-1], peer, body)) is not None:
             self._strike(machine, strike, events[0])
             return
         if self.observer is not None:
@@ -154,7 +158,8 @@ class Targeting[Machine: Target]:
             except Exception as error:  # noqa: BLE001  # it must not reach the host's code
                 self.world.fail(error)
         ready: ArmedFault | None = None
-        if UNSYNCED in machine.armed and any(armed.counts(machine) for armed in machine.armed[UNSYNCED]) and self.has_unsynced(machine):
+        awaits_unsynced = UNSYNCED in machine.armed and any(armed.counts(machine) for armed in machine.armed[UNSYNCED])
+        if awaits_unsynced and not is_lookup and self.has_unsynced(machine):
             events = (*events, UNSYNCED)
         for event in events:
             for armed in machine.armed.get(event, ()):
@@ -177,7 +182,7 @@ class Targeting[Machine: Target]:
         finally:
             self.trigger = outer
         if self.after_strike is not None:
-            self.after_strike(pausable=event not in ("send", "deliver"))
+            self.after_strike(pausable=event not in ("send", "deliver", LOOKUP))
 
     def has_unsynced(self, machine: Machine) -> bool:
         """Return True if a power loss could lose data.  Always False for servers and under `--real`.

@@ -12,6 +12,7 @@ from contextlib import contextmanager, suppress
 from operator import index as as_integer
 from typing import TYPE_CHECKING, NamedTuple
 
+from ..injecting.targeting import LOOKUP
 from ..threaded import blocking as threads
 from .address import ANYWHERE, LOOPBACK, Endpoint, addresses_of, find_own_addresses, is_loopback, machine_at, parse_numeric
 
@@ -92,12 +93,19 @@ class Resolver:
         finally:
             self._deferred = None
 
+    def pass_boundary(self, asker: KernelHost, subject: str) -> None:
+        """Pass the injection point before the lookup of a name or an address, unless the host's own files have the answer."""
+        if not asker.armed or _is_own(asker, subject):
+            return
+        # A thread that is killed here never leaves the block of `defer_waits`.
+        deferred, self._deferred = self._deferred, None
+        asker.world.targeting.hit(asker, LOOKUP, body=subject)
+        self._deferred = deferred
+
     def query(self, asker: KernelHost, subject: str) -> LookupOutage | None:
         """Begin the lookup of a name or an address.  Return the outage that makes it fail, and count it."""
         outage = self.find_outage(asker)
-        if outage is None:
-            return None
-        if subject.rstrip(".").lower() in ("localhost", asker.identity.name.lower(), *LOOPBACK, *find_own_addresses(asker)):
+        if outage is None or _is_own(asker, subject):
             return None
         asker.affected["lookup-failure"] += 1
         return outage
@@ -126,6 +134,7 @@ class Resolver:
         return owner.name
 
     def _fail_in_outage(self, asker: KernelHost, subject: str) -> None:
+        self.pass_boundary(asker, subject)
         outage = self.query(asker, subject)
         if outage is None:
             return
@@ -134,6 +143,10 @@ class Resolver:
         elif outage.seconds:
             threads.block(asker, outage.seconds)
         raise make_lookup_error(outage.code)
+
+
+def _is_own(asker: KernelHost, subject: str) -> bool:
+    return subject.rstrip(".").lower() in ("localhost", asker.identity.name.lower(), *LOOPBACK, *find_own_addresses(asker))
 
 
 def parse_endpoint(asker: KernelHost, family: int, address: object) -> Endpoint:

@@ -128,6 +128,10 @@ class Lockstep:
         """The earliest time at which a thread wakes by itself, in nanoseconds on the monotonic clock, or `NEVER`."""
         return min(self._deadlines.values()) if self._deadlines else NEVER
 
+    def list_deadlines(self) -> list[int]:
+        """Return the time at which each thread wakes by itself, in the unit of `deadline`."""
+        return list(self._deadlines.values())
+
     @property
     def is_concurrent(self) -> bool:
         """Whether the host has several threads or processes now."""

@@ -304,6 +304,14 @@ class ThreadEngine:
             heappop(timers)
         return -inf if self.runnable else timers[0][0] if timers else inf
 
+    def list_timers(self) -> list[float]:
+        """Return the seconds until each pending sleep or timeout ends, in the threads and in their asyncio loops."""
+        timers = [deadline - self.now() for deadline, _, thread, ticket in self.timers if thread.ticket == ticket]
+        loops: dict[Any, None] = dict.fromkeys(task.get_loop() for task in list(self.asyncio_tasks.values()))
+        for loop in loops:
+            timers += [handle.when() - self.clock.monotonic() for handle in loop._scheduled if not handle.cancelled()]
+        return [seconds for seconds in timers if seconds < inf]
+
     def call(self, coroutine: Coroutine[Any, Any, Any]) -> Any:
         """Return the coroutine if the caller is in an asyncio loop.  Otherwise run it, and return its result."""
         return coroutine if asyncio._get_running_loop() is not None else run_to_end(coroutine)

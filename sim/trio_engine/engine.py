@@ -298,6 +298,11 @@ class TrioEngine:
         deadline = self._deadlines.next_deadline()
         return min(deadline, self._idle_at) if runner.waiting_for_idle else deadline
 
+    def list_timers(self) -> list[float]:
+        """Return the seconds until each pending sleep or timeout ends."""
+        now = self.clock.current_time()
+        return [deadline - now for deadline in self._deadlines.list_pending()]
+
     def reschedule(self, task: Task, value: outcome.Outcome[object] | ResumeValue) -> None:
         """Make a waiting task runnable, like `Runner.reschedule` without guest mode."""
         task._next_send_fn = task.coro.send

@@ -81,6 +81,12 @@ class OrderedDeadlines(Deadlines):
         """Return the function that a worker thread runs for `call`.  Timing noise overrides this."""
         return call
 
+    def list_pending(self) -> list[float]:
+        """Return the deadlines that are set, without changing the heap."""
+        heap: list[tuple[float, int, Any]] = self._heap
+        deadlines = (what.deadline if isinstance(what, Timer) else what._registered_deadline for _, _, what in heap)
+        return [deadline for deadline in deadlines if deadline < inf]
+
     def next_deadline(self) -> float:
         """Return the earliest deadline, dropping stale entries."""
         heap: list[tuple[float, int, Any]] = self._heap

@@ -10,9 +10,12 @@ from __future__ import annotations
 import asyncio
 import socket
 import sys
+import time
 from asyncio.selector_events import BaseSelectorEventLoop
 from collections.abc import Callable
 from typing import Any
+
+import outcome
 
 from ...engines.deadlines import locate_caller
 from ...engines.delays import DelaySource
@@ -69,7 +72,11 @@ async def _look_up(thread: SimThread, loop: Any, resolve: Callable[..., Any], *a
     machine = machine_of(thread.engine)
     if machine.world.resolver.would_wait(machine):
         return await loop.run_in_executor(None, resolve, *arguments)
-    return resolve(*arguments)
+    with machine.world.resolver.defer_waits() as waits:  # an outage can begin at this very lookup
+        result = outcome.capture(resolve, *arguments)
+    for seconds in waits:
+        await loop.run_in_executor(None, time.sleep, seconds)
+    return result.unwrap()
 
 
 async def _wait_out(loop: Any, delays: DelaySource, seconds: float) -> None:

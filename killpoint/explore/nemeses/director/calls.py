@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 
 from ....properties.history import FAIL, OK, Outcome, Value
 from ....sim.scenario import Effect, OperationSpec
-from ....sim.scenario.earlier_results import Earlier, takes_earlier
+from ....sim.scenario.earlier_results import Earlier, EarlierSource, takes_earlier
 from ....sim.scenario.keys import is_pool, is_read, list_chosen_keys, list_readers
 from ....sim.scenario.unique_values import has_unique
 from ....sim.schedule import Call
@@ -83,6 +83,12 @@ class Callers:
     def find_key(self, write: Attempt) -> list[Value]:
         """Return the arguments that reads take from a write."""
         return [value for spec in self._readers for value in self._copy_key(write.call, spec).values()]
+
+    def concerns(self, spec: OperationSpec, write: Attempt) -> bool:
+        """Return True if a call of an operation can take its key or its `earlier` argument from this write."""
+        sources = {name: source[0] for name, source in spec.arguments.items() if isinstance(source, EarlierSource)}
+        taken = self._copy_key(write.call, spec) | _refer_to_result(write.call, sources)
+        return any(value not in self._ctx.hosts for value in taken.values())
 
     def note_end(self, client: str, outcome: Outcome) -> None:
         """Record the outcome of a client's call."""

@@ -120,22 +120,29 @@ class LiveRun:
         if self.apply(Inject(self.world.now, fault)) is not None:
             self._note_fault()
 
-    def inject_here(self, fault: Fault, boundary: Boundary) -> None:
-        """Inject a fault at the boundary that a host is reaching.  Its ordinal counts the host's hits in this instant."""
+    def inject_here(self, fault: Fault, boundary: Boundary) -> int | None:
+        """Inject a fault at the boundary that a host is reaching, and return its position.  The ordinal counts the hits of this instant."""
         strikes = self.session.strikes
         if self.world.machines[boundary.host].paused and strikes and strikes[-1].time == self.world.now:
-            return  # a replay would arm the fault before the pause, and the host would then stop at an earlier kill point
+            return None  # a replay would arm the fault before the pause, and the host would then stop at an earlier kill point
         action = self._fit(Inject(self.world.now, fault, boundary))
-        if action is not None and action.boundary == boundary and not self.is_over:
-            self.session.apply_at_hit(action)
-            self._note_fault()
+        if action is None or action.boundary != boundary or self.is_over:
+            return None
+        number = self.session.applied
+        self.session.apply_at_hit(action)
+        self._note_fault()
+        return number
 
-    def begin(self, fault: Fault, longest: float = _UNDECIDED) -> int | None:
-        """Inject a fault that lasts until `end` is called with the result.  Return None if it ends after its own duration instead."""
+    def begin(self, fault: Fault, longest: float = _UNDECIDED, boundary: Boundary | None = None) -> int | None:
+        """Inject a fault that lasts until `end` is called with the result.  Return None if it ends after its own duration instead.
+
+        `boundary` is as for `inject_here`.
+        """
         if type(fault) not in _OPEN_ENDED:
             self.inject(fault)
             return None
-        number = self.apply(Inject(self.world.now, replace(fault, duration=longest)))
+        fault = replace(fault, duration=longest)
+        number = self.apply(Inject(self.world.now, fault)) if boundary is None else self.inject_here(fault, boundary)
         if number is not None:
             self._open.append(number)
             self._note_fault()
@@ -149,7 +156,7 @@ class LiveRun:
                 self._open.remove(number)
                 action = self.session.schedule.actions[number]
                 assert isinstance(action, Inject)
-                duration = round(time + after - action.at, _DIGITS)
+                duration = round(time + after - action.at, _DIGITS if action.boundary is None else 2 * _DIGITS)
                 if duration < action.fault.duration:  # otherwise the limit of its mix ends it first
                     self.session.set_duration(number, duration)
         self.world.run_to(time + _ROUNDING_MARGIN)

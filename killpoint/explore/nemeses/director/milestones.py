@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 
 from ....sim.machine import Machine
 from ....sim.net.message_kinds import classify_message
-from ....sim.schedule import Boundary
+from ....sim.schedule import LOOKUP, Boundary
 from ....sim.world import World
 
 __all__ = ["MilestoneCounter", "Stage"]
@@ -82,6 +82,8 @@ class MilestoneCounter:
             self._instant = now
             self._hits.clear()
         self._hits[name, event] += 1
+        if event == LOOKUP:
+            return
         role = machine.observed.get("role")
         has_new_role = role != self._roles[name]
         self._roles[name] = role

@@ -14,12 +14,12 @@ from typing import NamedTuple
 
 from ....sim.engines.stacks import list_running_frames
 from ....sim.fault import AT_ONCE, Cast, Fault, draw_from_mix, vary_fault
-from ....sim.faults import Partition, PowerLoss
+from ....sim.faults import LookupFailure, Partition, PowerLoss
 from ....sim.machine import Machine
 from ....sim.net.message_kinds import classify_message
 from ....sim.processes import find_process_hosts
 from ....sim.scenario import OperationSpec
-from ....sim.schedule import Boundary
+from ....sim.schedule import LOOKUP, Boundary
 from ....sim.threaded import can_suspend, classify, here
 from ..context import Context
 from ..director.calls import Attempt, Callers
@@ -45,7 +45,7 @@ _START_ATTEMPTS = 6
 
 
 class Site(NamedTuple):
-    """A send, a disk operation or a kill point, without the values that differ from one time to the next."""
+    """A send, a disk operation, a lookup or a kill point, without the values that differ from one time to the next."""
 
     host: str
     event: str
@@ -100,6 +100,9 @@ class Rehearsal:
         self.passes: Counter[tuple[str, str]] = Counter()
         self._callers = Callers(ctx, run, operations)
         self._on_site: Callable[[Site, Boundary], bool] | None = None
+        # A lookup comes just before a send, so only a fault of the resolver gains from it.
+        has_lookup_faults = any(isinstance(fault, LookupFailure) for fault in self.faults)
+        self._ignored = ("deliver",) if has_lookup_faults else ("deliver", LOOKUP)
         self._instant = -1.0
         self._hits: Counter[tuple[str, str]] = Counter()
 
@@ -165,7 +168,7 @@ class Rehearsal:
         return None
 
     def _note_boundary(self, machine: Machine, event: str, peer: str, body: object) -> None:
-        if event == "deliver":
+        if event in self._ignored:
             return
         world = self.run.world
         if world.now != self._instant:
@@ -232,6 +235,10 @@ class Rehearsal:
         """Start a call of one operation, with arguments as for `write`.  Return None if no client is idle."""
         client = self._choose_client(client)
         return None if client is None else self._callers._start(client, [spec], hosts or self.ctx.hosts, about)
+
+    def concerns(self, spec: OperationSpec, write: Attempt) -> bool:
+        """Return True if a call of an operation can take its key or its `earlier` argument from this write."""
+        return self._callers.concerns(spec, write)
 
     def finish(self, attempt: Attempt | None) -> bool:
         """Wait for the end of a call.  Return True if it has succeeded."""

@@ -27,7 +27,7 @@ from .cases import Case, Rank, defer_repeats, list_timed_cases, widen_partition
 from .player import Player, measure_unit
 from .survey import Survey
 
-__all__ = ["Listing", "estimate_case", "extend_list", "first_start", "guess_impaired", "list_cases", "single_faults"]
+__all__ = ["Listing", "estimate_case", "extend_list", "first_start", "guess_impaired", "list_cases", "make_quiet_context", "single_faults"]
 
 
 _WITHOUT_LOAD, _EARLY_CASES = -1, 12
@@ -163,10 +163,10 @@ def _revise_case(ctx: Context, case: Case, record: Record) -> Case:
 
 def _run_with_least_budget(ctx: Context, seed: int, case: Case) -> tuple[Record, str]:
     """Return the result of `_run_case`, which is quorum-safe if the fault allows that."""
-    record, shortfall = _run_case(_make_context(ctx, seed, case.variant, impaired=guess_impaired(ctx, case)), case)
+    record, shortfall = _run_case(make_quiet_context(ctx, seed, case.variant, impaired=guess_impaired(ctx, case)), case)
     may_exceed = ctx.budget_is_free and not case.is_quorum_safe
     if may_exceed and record.failure is None and any(strike.effect == "over-budget" for strike in record.strikes):
-        return _run_case(_make_context(ctx, seed, case.variant, impaired=len(ctx.hosts)), case)
+        return _run_case(make_quiet_context(ctx, seed, case.variant, impaired=len(ctx.hosts)), case)
     return record, shortfall
 
 
@@ -188,7 +188,7 @@ def _find_survey_seed(ctx: Context) -> int:
     return keyed_integer(ctx.turn - ctx.earlier, "single faults") >> 1
 
 
-def _make_context(outer: Context, seed: int, variant: int, *, impaired: int) -> Context:
+def make_quiet_context(outer: Context, seed: int, variant: int, *, impaired: int) -> Context:
     """Return a context without noise, for a fault that impairs this many hosts."""
     scenario = outer.scenario.mutant(outer.header.mutant)
     budget = outer.header.budget
@@ -213,7 +213,7 @@ def _make_context(outer: Context, seed: int, variant: int, *, impaired: int) -> 
 
 def _survey(outer: Context, variant: int, *, has_load: bool = True) -> Listing:
     """Return the part of the list for one variant of the settings.  The first begins with the timed cases."""
-    ctx = _make_context(outer, _find_survey_seed(outer), variant, impaired=1)
+    ctx = make_quiet_context(outer, _find_survey_seed(outer), variant, impaired=1)
     unit = measure_unit(ctx)
     cases = [] if variant else _list_timed(outer)
     with closing(open_unjudged(ctx.header, ctx.scenario, sample_faults(ctx))) as session:

@@ -15,9 +15,9 @@ from random import Random
 
 from ....sim.disk.digest import Contents
 from ....sim.fault import AT_ONCE, Fault, vary_fault
-from ....sim.faults import Kill, Pause, PowerLoss
+from ....sim.faults import Kill, LookupFailure, Pause, PowerLoss
 from ....sim.machine import Machine
-from ....sim.schedule import UNLIMITED, Boundary
+from ....sim.schedule import LOOKUP, UNLIMITED, Boundary
 from ...crash_points.chooser import CrashChooser, DiskShape, measure_shape
 from ...crash_points.points import Point
 from ...inspection.cost import is_replicated, list_apps
@@ -90,6 +90,9 @@ class Points:
             return
         machine = self._machines[site.host]
         self._ordinals[site.host, site.event] += 1
+        if site.event == LOOKUP:
+            self._visit_lookup(site)
+            return
         if site.event == "send" or machine.disk_operations > _MOST_AT_START:
             self._starting.discard(site.host)
         phase = str(machine.observed.get("phase", ""))
@@ -118,6 +121,19 @@ class Points:
             self._previous[site.host] = site.event
         elif site.peer == CLIENT:
             self._previous[site.host] = CLIENT
+
+    def _visit_lookup(self, site: Site) -> None:
+        """List a failure of each distinct lookup."""
+        key = self._identity = find_call_site(site), site.content, self._player.has_served
+        self._code = None
+        if key in self._points:
+            self.merged += 1
+        else:
+            point = Point(site.host, site.event, self._ordinals[site.host, site.event], self._player.run.world.now, "")
+            failures = [fault for fault in self._player.rehearsal.list_faults(site.host) if isinstance(fault, LookupFailure)]
+            plainest = [choose_plainest(faults, self._ctx.cast, Random(self._hit)) for faults in group_by_kind(failures)]
+            self._add(key, point, plainest, "other" if self._player.has_served else "start")
+        self._points[key].hits += 1
 
     def _take_crash(self, point: _Distinct) -> None:
         """Move the first crash at a point to `after_commits`."""
