@@ -37,6 +37,7 @@ __all__ = [
     "Obstacle",
     "Record",
     "Severity",
+    "ShortRun",
     "SingleFault",
     "Statistics",
     "Strike",
@@ -126,6 +127,22 @@ class Statistics(msgspec.Struct, frozen=True):
     """The run's events, wake-ups and bytes, as a repeatable measure of its cost."""
 
 
+class ShortRun(msgspec.Struct, frozen=True):
+    """An entry in a search's list of short runs.
+
+    Attributes:
+        place: Its position in the list.
+        listed: The length of the list.
+        reacted: The hosts to whose outage the system has reacted in this run.
+        hosts: The number of hosts that the list takes out.
+    """
+
+    place: int
+    listed: int
+    reacted: tuple[str, ...]
+    hosts: int
+
+
 class SingleFault(msgspec.Struct, frozen=True):
     """An entry in a search's list of single faults.
 
@@ -195,6 +212,7 @@ class Record(msgspec.Struct, frozen=True):
     hits_before: Mapping[int, Mapping[str, int]] = {}
     """For each injected fault of a simulated run, by its position, how many injection points each of its hosts had hit before it."""
     single_fault: SingleFault | None = None
+    short_run: ShortRun | None = None
     """The single fault that the run has tried, if it was part of a campaign."""
     error_replies: Mapping[int, ErrorReply] = {}
     """The HTTP error of each unsuccessful call that got one, by its id."""

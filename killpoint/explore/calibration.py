@@ -44,7 +44,8 @@ from ..sim.session import Session, execute
 from ..sim.trials.measurements import MeasurementCache
 from ..sim.workload.duration import await_programs, find_returned, is_server
 from .inspection.cost import is_expensive, is_protocol
-from .inspection.elections import SETTLED, await_first, await_successor, let_settle, measure_outage
+from .inspection.elections import SETTLED, await_first, await_successor, let_settle
+from .inspection.reactions import Reactions
 from .inspection.reloading import find_reloaded
 from .inspection.scratch import drop_scratch_work
 from .inspection.work_limit import apply_within, choose_most_work, run_within
@@ -181,6 +182,7 @@ class Calibration:
     _survey_threads: Callable[[Calibration, str | None], tuple[Target, ...]]
     _measure_sample: Callable[[Calibration, bool], int]
     _measure_turn: Callable[[Calibration, str], int]
+    _measure_reactions: Callable[[Calibration], Reactions]
     _observations: dict[int, RunObservation] = field(default_factory=dict)
     _targets: dict[str | None, tuple[Target, ...]] = field(default_factory=dict)
     _caches: dict[str | None, MeasurementCache] = field(default_factory=dict)
@@ -220,15 +222,22 @@ class Calibration:
         return self._recall("failover", FailoverMeasurement | None, partial(measure_failover, self.scenario))
 
     @cached_property
+    def reactions(self) -> Reactions:
+        """How the system reacts to each operation and to the outage of each host.  Cost: one or two runs."""
+        if not self.scenario._kp_draws_calls():
+            return Reactions()
+        return self._recall("reactions", Reactions, partial(self._measure_reactions, self))
+
+    @cached_property
     def election_seconds(self) -> float | None:
-        """The virtual time that a failover takes, or None if there is none.  Without roles it is measured through the clients."""
+        """The virtual time that a failover takes, or None if there is none.  Without roles it is the slowest of all hosts."""
         scenario = self.scenario
         if scenario.roles:
             return None if self.failover is None else self.failover.seconds
         if not is_protocol(scenario):
             return None
-        calls = [[action for action in schedule.actions if isinstance(action, Call)] for schedule in self._schedules]
-        return self._recall("outage", float | None, partial(measure_outage, scenario, max(calls, key=len)))
+        slowest = self.reactions.find_slowest_failover()
+        return None if slowest is None else slowest.failover
 
     def report_failover(self) -> FailoverTime | None:
         """Return the failover time for a summary.  Return None if no schedule has needed it, or if the scenario can have none."""

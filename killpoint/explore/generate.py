@@ -46,6 +46,7 @@ from ..sim.schedule import UNLIMITED, Action, Inject, Schedule
 from .calibration import RUNS, Calibration, InjectionPoint, Target, measure_work
 from .inspection.arguments import argument_drawer, draw_argument
 from .inspection.cost import is_expensive
+from .inspection.reactions import Reactions
 from .nemeses.base import Nemesis, NemesisLike
 from .nemeses.calls import Arguments, drop_placeholders
 from .nemeses.context import MAX_ACTIONS, Context, fault_mix, find_contract
@@ -55,6 +56,7 @@ from .nemeses.long_runs.nemesis import can_run_long, long_runs
 from .nemeses.poisson import poisson
 from .nemeses.selection import is_built_in, requested, select
 from .nemeses.shares import Allocator, Share, Turn
+from .nemeses.short_runs.measurement import measure_reactions
 from .nemeses.single_faults.nemesis import extend_list, single_faults
 from .nemeses.starts import limit_starts
 from .nemeses.window import await_return, fit_to_duration, fit_to_programs
@@ -129,7 +131,8 @@ def calibrate(scenario: type[Scenario]) -> Calibration:
     `Calibration` is given the functions that draw its schedules.  It cannot import them, because they depend on it.
     """
     if scenario not in _calibrations:
-        _calibrations[scenario] = Calibration(ref(scenario), _draw_calibration_runs, _survey_threads, _measure_sample, _measure_turn)
+        measures = _draw_calibration_runs, _survey_threads, _measure_sample, _measure_turn, _measure_reactions
+        _calibrations[scenario] = Calibration(ref(scenario), *measures)
     return _calibrations[scenario]
 
 
@@ -469,6 +472,10 @@ def _measure_turn(calibration: Calibration, nemesis: str) -> int:
     numbers = range(1 if is_expensive(calibration.scenario) else 3)
     schedules = [draw_schedule(calibration, _CALIBRATION_SEED, number, nemesis=nemesis).schedule for number in numbers]
     return sum(measure_work(schedule, calibration.scenario) for schedule in schedules) // len(schedules)
+
+
+def _measure_reactions(calibration: Calibration) -> Reactions:
+    return measure_reactions(_make_context(calibration, _CALIBRATION_SEED, 0, None, None, None))
 
 
 def _survey_threads(calibration: Calibration, mutant: str | None) -> tuple[Target, ...]:

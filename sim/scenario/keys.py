@@ -24,6 +24,7 @@ from .unique_values import has_unique
 __all__ = [
     "guess_effects",
     "is_known_write",
+    "is_named_as_change",
     "is_pool",
     "is_read",
     "list_chosen_keys",
@@ -89,6 +90,11 @@ def is_read(spec: OperationSpec) -> bool:
         return True
     words = _split_words(spec.name)
     return bool(words & _READ_WORDS) and not words & _WRITE_WORDS
+
+
+def is_named_as_change(spec: OperationSpec) -> bool:
+    """Return True if the operation declares no effect, and is named like a write or a removal."""
+    return spec.effect is None and not _split_words(spec.name).isdisjoint(_WRITE_WORDS | _REMOVAL_WORDS | {"drain"})
 
 
 def is_known_write(spec: OperationSpec) -> bool:

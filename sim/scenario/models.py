@@ -13,7 +13,7 @@ from .declaration import Scenario
 from .key_theft import KeyTheft
 from .replicas import group_replicas
 
-__all__ = ["bind_models", "check_models", "is_seen_by_model"]
+__all__ = ["bind_models", "check_models", "is_linearized", "is_seen_by_model"]
 
 
 class _ModelCheck(Protocol):
@@ -22,6 +22,8 @@ class _ModelCheck(Protocol):
     def _kp_bind(self, operations: Mapping[str, tuple[tuple[str, ...], tuple[type[Exception], ...]]]) -> Self: ...
 
     def _kp_list_misfits(self) -> Iterator[str]: ...
+
+    def _kp_checks(self, operation: str) -> bool: ...
 
     def _kp_has_user_model_for(self, operation: str) -> bool: ...
 
@@ -71,6 +73,11 @@ def _name_key(prop: Any) -> str:
     method = getattr(getattr(prop.specification, "kind", None), REVOKE, None)
     names = list(inspect.signature(method).parameters) if callable(method) else []
     return names[1] if len(names) > 1 else "key"
+
+
+def is_linearized(scenario: type[Scenario], operation: str) -> bool:
+    """Return True if a `Linearizable` of the scenario checks the calls of an operation."""
+    return any(prop._kp_checks(operation) for prop in _list_model_checks(scenario.properties))
 
 
 def check_models(scenario: type[Scenario]) -> Iterator[str]:

@@ -45,6 +45,8 @@ class OperationSpec(msgspec.Struct, frozen=True):
     raises: tuple[type[Exception], ...] = ()
     lacks_sources: bool = False
     """Whether the weight is 0 only because an argument has no source."""
+    is_only_final: bool = False
+    """Whether the weight is 0 only because the operation is `final`."""
 
 
 def operation[Method: Callable[..., Any]](
@@ -65,6 +67,7 @@ def operation[Method: Callable[..., Any]](
         timeout: The time limit in virtual seconds.  An operation that exceeds it has the outcome `info`.
         weight: How often the operation is drawn, relative to the others.  The default is 1, or 0 for a `final` operation.  With 0,
             only rules and scripts call it.  That also holds if an argument has no source, but a search then demands `weight=0`.
+            Short runs also call a `final` read that `Linearizable` checks, unless its weight is given as 0.
         final: Call the operation after all faults have ended, for example to read the final state.  It is called for each combination of
             its listed arguments, and again after an unknown outcome.  A read that takes `any_key` is called for each written key.
         **arguments: How to draw each argument: a Hypothesis strategy, `unique`, `unique.text()`, `any_key`, `earlier(...)`, or a
@@ -90,7 +93,8 @@ def operation[Method: Callable[..., Any]](
         lacks_sources = weight is None and any(source is UNDRAWN for source in sources.values())
         if lacks_sources:
             share = 0.0
-        method.__killpoint_operation__ = (timeout, share, final, sources, (*declared, raises, lacks_sources))  # type: ignore[attr-defined]
+        flags = (*declared, raises, lacks_sources, final and weight is None)
+        method.__killpoint_operation__ = (timeout, share, final, sources, flags)  # type: ignore[attr-defined]
         _note_declaration(sys._getframe(1).f_locals, method)
         return method
 

@@ -33,6 +33,7 @@ from .rehearsed.overlaps import can_overlap
 from .rehearsed.recovery import can_crash
 from .rehearsed.unsynced import can_lose_writes
 from .shares import UNMEASURED, Share
+from .short_runs.nemesis import can_run_short, short_runs
 from .single_faults.cases import list_timed_cases
 from .single_faults.nemesis import estimate_case, list_cases, single_faults
 from .slow_disk import slow_disk

@@ -24,10 +24,11 @@ __all__ = ["Attempt", "Callers", "divide_operations"]
 
 @dataclass
 class Attempt:
-    """A call that has started.  `outcome` is None until it ends."""
+    """A call that has started.  `outcome` is None until it ends, and `is_answered` is true after a success or a rejection."""
 
     call: Call
     outcome: Outcome | None = None
+    is_answered: bool = False
 
     def has_ended(self) -> bool:
         """Return True once the call has an outcome."""
@@ -97,6 +98,7 @@ class Callers:
         if attempt is None:
             return
         attempt.outcome = outcome
+        attempt.is_answered = outcome is OK or self._run.session.last_unanswered < self._run.world.now
         if outcome is OK:
             self.served.append(attempt)
             if self._operations[attempt.call.operation] in self._writers:

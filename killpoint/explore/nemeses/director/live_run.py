@@ -73,6 +73,11 @@ class LiveRun:
         elif (fitted := self._fit(action)) is not None:  # at the next tick, the hosts would have started
             self.session.apply(fitted)
 
+    def lift_limits(self, contract: Contract, most_actions: int) -> None:
+        """Replace the contract and the number of further actions."""
+        self._contract = contract
+        self._most_actions = self.session.applied + most_actions
+
     @property
     def is_over(self) -> bool:
         """True if the run takes no more actions."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from itertools import cycle
 from math import inf
@@ -70,10 +70,18 @@ class Player:
         operation: The operation of such a call that is under way.
     """
 
-    def __init__(self, ctx: Context, session: Session, unit: float, cutoff: Cutoff | None = None) -> None:
+    def __init__(
+        self,
+        ctx: Context,
+        session: Session,
+        unit: float,
+        cutoff: Cutoff | None = None,
+        operations: Mapping[str, OperationSpec] | None = None,
+    ) -> None:
+        operations = session.operations if operations is None else operations
         most_actions = max(MAX_ACTIONS, 4 * (len(session.operations) + _REPEATS))
         self.run = LiveRun(session, ctx.contract, most_actions, session.scenario.run_for or inf, cutoff=cutoff)
-        self.rehearsal = Rehearsal(ctx, self.run, session.operations)
+        self.rehearsal = Rehearsal(ctx, self.run, operations)
         self.has_served = False
         self.needs_load = False
         self.shortfall = ""
@@ -82,7 +90,7 @@ class Player:
         self._most_operations = _MOST_OPERATIONS
         self._ctx = ctx
         self._unit = unit
-        self._writers, self._readers = divide_operations(session.operations)
+        self._writers, self._readers = divide_operations(operations)
         self._latest: Attempt | None = None
         self._load: Load | None = None
         self._most_work = _PROCESS_WORK if find_process_hosts(ctx.scenario) else _WORK

@@ -1,0 +1,56 @@
+"""List plans that try each choice once, and then each pair of choices.
+
+Not every pair is possible.  So many plans are drawn, and the list is a greedy cover of the pairs that occur in them.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Hashable, Iterable, Sequence
+from heapq import heapify, heappop, heappush
+from itertools import combinations, cycle, islice
+from random import Random
+
+from .plans import Plan, PlanDrawer
+
+__all__ = ["list_plans"]
+
+_CANDIDATES = 600
+
+
+def list_plans(drawer: PlanDrawer, random: Random) -> list[Plan]:
+    """Return the list for one pass.  It ends with one plan for each host whose part another host has played."""
+    candidates = [drawer.draw(random, host) for host in islice(cycle(drawer.leading), _CANDIDATES)]
+    if os.environ.get("KP_RANDOM"):
+        return candidates
+    return [*_cover(candidates), *(drawer.draw(random, host) for host in drawer.hosts if host not in drawer.leading)]
+
+
+def _cover(plans: Sequence[Plan]) -> list[Plan]:
+    """Return the plan with the most untried choices, or else pairs, again and again until none is left."""
+    bits: dict[Hashable, int] = {}
+
+    def to_mask(items: Iterable[Hashable]) -> int:
+        return sum(1 << bits.setdefault(item, len(bits)) for item in items)
+
+    choices = [plan.list_choices() for plan in plans]
+    singles = [to_mask(each) for each in choices]
+    pairs = [to_mask(combinations(each, 2)) for each in choices]
+    tried = 0
+
+    def rank(place: int) -> tuple[int, int, int]:
+        return -(singles[place] & ~tried).bit_count(), -(pairs[place] & ~tried).bit_count(), place
+
+    # A rank only gets worse, so one that is still right at the top of the heap is the best.
+    heap = list(map(rank, range(len(plans))))
+    heapify(heap)
+    chosen = []
+    while heap:
+        stale = heappop(heap)
+        _, new_pairs, place = current = rank(stale[-1])
+        if current != stale:
+            heappush(heap, current)
+        elif new_pairs:
+            chosen.append(plans[place])
+            tried |= singles[place] | pairs[place]
+    return chosen
