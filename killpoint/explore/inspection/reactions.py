@@ -29,11 +29,11 @@ class Point(NamedTuple):
 
 
 class Effect(NamedTuple):
-    """The points that something makes the hosts reach, and the time until the last of them.  `seed` has drawn the arguments of a call."""
+    """The points that something makes the hosts reach, and the time until the last of them.  `variant` has chosen the arguments of a call."""
 
     points: tuple[Point, ...] = ()
     seconds: float = 0.0
-    seed: int = 0
+    variant: int = 0
 
 
 class Reaction(NamedTuple):

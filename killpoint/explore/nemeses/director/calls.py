@@ -85,11 +85,11 @@ class Callers:
         """Return the arguments that reads take from a write."""
         return [value for spec in self._readers for value in self._copy_key(write.call, spec).values()]
 
-    def concerns(self, spec: OperationSpec, write: Attempt) -> bool:
-        """Return True if a call of an operation can take its key or its `earlier` argument from this write."""
+    def list_shared(self, spec: OperationSpec, write: Attempt) -> list[str]:
+        """Return the arguments that a call of an operation takes from this write: its key, or its result."""
         sources = {name: source[0] for name, source in spec.arguments.items() if isinstance(source, EarlierSource)}
         taken = self._copy_key(write.call, spec) | _refer_to_result(write.call, sources)
-        return any(value not in self._ctx.hosts for value in taken.values())
+        return [name for name, value in taken.items() if value not in self._ctx.hosts]
 
     def note_end(self, client: str, outcome: Outcome) -> None:
         """Record the outcome of a client's call."""

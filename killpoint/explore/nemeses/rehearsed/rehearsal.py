@@ -236,9 +236,9 @@ class Rehearsal:
         client = self._choose_client(client)
         return None if client is None else self._callers._start(client, [spec], hosts or self.ctx.hosts, about)
 
-    def concerns(self, spec: OperationSpec, write: Attempt) -> bool:
-        """Return True if a call of an operation can take its key or its `earlier` argument from this write."""
-        return self._callers.concerns(spec, write)
+    def list_shared(self, spec: OperationSpec, write: Attempt) -> list[str]:
+        """Return the arguments that a call of an operation takes from this write: its key, or its result."""
+        return self._callers.list_shared(spec, write)
 
     def finish(self, attempt: Attempt | None) -> bool:
         """Wait for the end of a call.  Return True if it has succeeded."""

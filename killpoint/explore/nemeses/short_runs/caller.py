@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from random import Random
 
 from msgspec.structs import replace
 
 from ....sim.faults import CompromiseKey
-from ....sim.scenario import OperationSpec
+from ....sim.scenario import OperationSpec, any_key
 from ....sim.scenario.earlier_results import takes_earlier
 from ....sim.scenario.keys import is_named_as_change, is_read
 from ....sim.scenario.models import is_linearized
@@ -21,7 +21,7 @@ from ..director.calls import Attempt
 from ..single_faults.nemesis import make_quiet_context
 from ..single_faults.player import Player
 
-__all__ = ["Caller", "list_operations", "make_opening_context"]
+__all__ = ["Caller", "choose_main", "list_operations", "make_opening_context"]
 
 _MOST_STARTS = 8
 """The writes that may fail while the system starts."""
@@ -37,6 +37,11 @@ def list_operations(ctx: Context) -> dict[str, OperationSpec]:
     return operations
 
 
+def choose_main(writes: Sequence[OperationSpec]) -> OperationSpec:
+    """Return the write that is most likely to leave a trace which a read can find."""
+    return min(writes, key=lambda spec: (takes_earlier(spec), not has_unique(spec)))
+
+
 def make_opening_context(outer: Context, seed: int, variant: int, *, impaired: int) -> Context:
     """Return a context without noise.  With equal seeds, two runs begin with the same key and the same leaders."""
     ctx = make_quiet_context(outer, seed, variant, impaired=impaired)
@@ -45,19 +50,27 @@ def make_opening_context(outer: Context, seed: int, variant: int, *, impaired: i
     return ctx
 
 
+def _narrow(spec: OperationSpec, variant: int, shared: Collection[str]) -> OperationSpec:
+    arguments = dict(spec.arguments)
+    for name, source in spec.arguments.items():
+        if isinstance(source, list | tuple) and source is not any_key and name not in shared:
+            arguments[name] = source[variant % len(source) :][:1]
+    return replace(spec, arguments=arguments)
+
+
 class Caller(Player):
     """A player whose calls take their keys from its first writes.
 
     Attributes:
         operations: The result of `list_operations`.
-        main: The write that is most likely to leave a trace which a read can find.
+        main: The result of `choose_main`.
         first, second, idle: Three clients, which are the same if there are fewer.  The last one is kept idle, so its view gets old.
     """
 
     def __init__(self, ctx: Context, session: Session, cutoff: Cutoff | None = None) -> None:
         self.operations = list_operations(ctx)
         super().__init__(ctx, session, 1.0, cutoff, self.operations)
-        self.main = min(self._writers, key=lambda spec: (takes_earlier(spec), not has_unique(spec)))
+        self.main = choose_main(self._writers)
         self.first, self.idle = ctx.clients[0], ctx.clients[-1]
         self.second = ctx.clients[1] if len(ctx.clients) > 2 else self.first
         self._writes: list[Attempt] = []
@@ -76,20 +89,33 @@ class Caller(Player):
                 return
             self._wait_within_limit(self._ctx.scenario.calm * 2.0 ** (attempt - 5), bool)
 
-    def start(self, spec: OperationSpec, client: str, hosts: Sequence[str] = ()) -> Attempt | None:
-        """Start a call, preferably by this client and through these hosts.  Return None if no client is idle."""
-        about = next((write for write in self._writes if self.rehearsal.concerns(spec, write)), None)
+    def start(self, spec: OperationSpec, client: str, hosts: Sequence[str] = (), variant: int | None = None) -> Attempt | None:
+        """Start a call, preferably by this client and through these hosts.  Return None if no client is free.
+
+        With a `variant`, each listed argument that is not the key takes the value at that position.
+        """
+        client = next(filter(self.run.session.is_idle, (client, self.first, self.second)), "")
+        if not client:
+            return None
+        about = next((write for write in self._writes if self.rehearsal.list_shared(spec, write)), None)
+        is_write = spec in self._writers
+        if variant is not None:
+            spec = _narrow(spec, variant, [] if about is None else self.rehearsal.list_shared(spec, about))
         attempt = self.rehearsal.call(spec, about, client, hosts)
-        if attempt is not None and spec in self._writers:
+        if attempt is not None and is_write:
             self._writes.append(attempt)
         return attempt
 
-    def call(self, spec: OperationSpec, client: str, hosts: Sequence[str] = ()) -> bool:
+    def call(self, spec: OperationSpec, client: str, variant: int | None = None) -> bool:
         """Make a call like `start`, and wait for its end.  Return True if it was answered."""
-        self._await_client()
-        attempt = self.start(spec, client, hosts)
+        self.await_client()
+        attempt = self.start(spec, client, variant=variant)
         self.rehearsal.finish(attempt)
         return attempt is not None and attempt.is_answered
+
+    def await_client(self) -> None:
+        """Wait until a client is free that need not stay idle."""
+        self.run.wait(2 * self.rehearsal.timeout, lambda: any(map(self.run.session.is_idle, (self.first, self.second))))
 
     def steal(self, random: Random) -> None:
         """Steal a key, if the mix allows that."""

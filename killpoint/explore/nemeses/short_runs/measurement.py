@@ -151,16 +151,15 @@ class _Watcher(Caller):
     def watch_call(self, spec: OperationSpec, idle: frozenset[int]) -> Effect:
         """Call an operation, and return the greatest effect.  A write is repeated, because some of its arguments may change nothing."""
         effects = []
-        for seed in range(_WRITES if spec in self._writers else 1):
+        for variant in range(_WRITES if spec in self._writers else 1):
             self._begin(idle)
-            self._ctx.random.seed(seed)
-            self.call(spec, self.first)
+            self.call(spec, self.first, variant)
             ended = self._latest = self.run.world.now
             if spec in self._writers:
                 self._is_background = True
                 self._await_quiet(self.period, 2 * _PERIOD_WORK)
                 self._is_background = False
-            effects.append(Effect(tuple(self._points), round(self._latest - ended, 4), seed))
+            effects.append(Effect(tuple(self._points), round(self._latest - ended, 4), variant))
         return max(effects, key=lambda effect: len(effect.points))
 
     def list_others(self) -> list[OperationSpec]:

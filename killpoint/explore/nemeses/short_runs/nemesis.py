@@ -47,7 +47,7 @@ def short_runs(ctx: Context) -> Sequence[Action] | None:
     if lap:  # the list has been tried, so other plans, keys and leaders follow
         drawer = PlanDrawer(ctx, reactions)
         plan = drawer.draw(ctx.random, ctx.random.choice(drawer.hosts))
-    is_together = plan.overlaps or (plan.second is not None and plan.second.host == ALL)
+    is_together = plan.overlaps or plan.restart == ALL
     inner = make_opening_context(ctx, ctx.header.seed if lap else SEED, ctx.earlier, impaired=len(ctx.hosts) if is_together else 1)
     reacted: dict[str, None] = {}
 
@@ -61,7 +61,7 @@ def short_runs(ctx: Context) -> Sequence[Action] | None:
     record = confirm_long_run(run_with(play, inner.header, ctx.scenario, sample_faults(ctx), ctx.options), ctx.scenario)
     ctx.record, ctx.header = record, record.schedule.replace(actions=())
     ctx.is_long = plan.first.length is Length.TIMERS
-    ctx.short_run = ShortRun(place, len(plans), tuple(host for host in reacted if host != ALL), hosts)
+    ctx.short_run = ShortRun(place, len(plans), tuple(reacted), hosts)
     return record.schedule.actions
 
 

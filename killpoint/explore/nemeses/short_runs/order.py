@@ -20,20 +20,21 @@ _CANDIDATES = 600
 
 def list_plans(drawer: PlanDrawer, random: Random) -> list[Plan]:
     """Return the list for one pass.  It ends with one plan for each host whose part another host has played."""
+    others = [host for host in drawer.hosts if host not in drawer.leading]
     candidates = [drawer.draw(random, host) for host in islice(cycle(drawer.leading), _CANDIDATES)]
     if os.environ.get("KP_RANDOM"):
         return candidates
-    return [*_cover(candidates), *(drawer.draw(random, host) for host in drawer.hosts if host not in drawer.leading)]
+    return [*_cover(candidates, drawer.leading), *(drawer.draw(random, host) for host in others)]
 
 
-def _cover(plans: Sequence[Plan]) -> list[Plan]:
+def _cover(plans: Sequence[Plan], leading: Sequence[str]) -> list[Plan]:
     """Return the plan with the most untried choices, or else pairs, again and again until none is left."""
     bits: dict[Hashable, int] = {}
 
     def to_mask(items: Iterable[Hashable]) -> int:
         return sum(1 << bits.setdefault(item, len(bits)) for item in items)
 
-    choices = [plan.list_choices() for plan in plans]
+    choices = [plan.list_choices(leading) for plan in plans]
     singles = [to_mask(each) for each in choices]
     pairs = [to_mask(combinations(each, 2)) for each in choices]
     tried = 0

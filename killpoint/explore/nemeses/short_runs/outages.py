@@ -8,23 +8,28 @@ from ....sim.faults import Kill, Partition, Pause, PowerLoss
 from ..context import Context
 from ..rehearsed.rehearsal import sample_faults
 
-__all__ = ["ALL", "LOST_REPLY", "list_outages"]
+__all__ = ["ALL", "CRASH", "LOST_REPLY", "list_outages"]
 
 ALL = "all"
 """The target that stands for all system hosts."""
+CRASH = "crash"
+"""The kind that stands for kills and power losses."""
+CUT_FROM_ALL = "cut from all"
 LOST_REPLY = "cut from the caller"
 """The kind that cuts a host off from one client, just before its reply."""
+_SAMPLES = 6
 
 
 def list_outages(ctx: Context, host: str) -> dict[str, list[Fault]]:
-    """Return variants of each kind of outage, by its name.  A plain variant is listed more often."""
+    """Return variants of each kind of outage, by its name.  The first crash loses most."""
     targets = ctx.hosts if host == ALL else (host,)
     drawn = [fault for fault in sample_faults(ctx) if getattr(fault, "target", None) in targets]
-    kinds: dict[str, list[Fault]] = {}
-    for kind in (Kill, PowerLoss) if host == ALL else (Kill, PowerLoss, Pause):
-        samples = [vary_fault(fault, target=host) for fault in drawn if type(fault) is kind][:2]
-        plain = [vary_fault(fault, keep="none") for fault in samples if kind is PowerLoss]
-        kinds[kind.kind()] = [*plain, *plain, *samples]
+
+    def sample(kind: type[Fault]) -> list[Fault]:
+        return [vary_fault(fault, target=host) for fault in drawn if type(fault) is kind][:_SAMPLES]
+
+    losses = sample(PowerLoss)
+    kinds = {CRASH: [*(vary_fault(fault, keep="none") for fault in losses), *losses, *sample(Kill)], Pause.kind(): sample(Pause)}
     cut = next((fault for fault in drawn if type(fault) is Partition and fault.shape == "isolate"), None)
     if cut is not None and host != ALL:
         kinds |= _list_cuts(ctx, cut)
@@ -42,7 +47,7 @@ def _list_cuts(ctx: Context, sample: Partition) -> dict[str, list[Fault]]:
 
     has_peers = len(ctx.hosts) > 1
     has_outsiders = any(name != THIEF for name in ctx.cast.outsiders)  # the thief is a client
-    cuts = {"cut from all": [cut(system=has_peers, outsiders=has_outsiders, clients=True)]}
+    cuts = {CUT_FROM_ALL: [cut(system=has_peers, outsiders=has_outsiders, clients=True)]}
     cuts[LOST_REPLY] = [cut(clients=True, companions=tuple(ctx.clients[1:]))]
     if has_peers:
         shapes = ("isolate", "isolate", "isolate", "isolate", "inbound", "outbound")

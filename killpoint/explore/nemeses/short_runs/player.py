@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
+from math import inf
 
-from ....sim.fault import AT_ONCE
+from ....sim.fault import AT_ONCE, vary_fault
 from ....sim.noise import LATENCY
 from ....sim.scenario.earlier_results import takes_earlier
 from ....sim.scenario.replicas import group_replicas
@@ -17,7 +18,7 @@ from ..context import Context
 from ..director.calls import Attempt
 from ..rehearsed.rehearsal import CLIENT, Site
 from .caller import Caller
-from .outages import ALL, LOST_REPLY, list_outages
+from .outages import CRASH, LOST_REPLY, list_outages
 from .plans import Length, Outage, Plan
 from .sites import PointCounter, SiteKeys
 
@@ -61,21 +62,22 @@ class PlanPlayer(Caller):
         """Open the run as its context's seed says, and draw the arguments of the plan's calls from `seed`."""
         self.open()
         self._ctx.random.seed(seed)
-        if REVOCATION in (plan.before, plan.trigger, plan.early, plan.late):
+        if REVOCATION in (*plan.before, plan.trigger, *plan.early, *plan.late):
             self.steal(self._ctx.random)
-            self._wait(self._reactions.theft * _MARGIN + LATENCY)
-        self._complete(plan.before, self.second)
+            self._wait(self._extend(self._reactions.theft))
+        self._call_in_turn(plan.before, self.rehearsal.timeout)
         self._begin_first(plan)
-        if plan.overlaps and plan.second is not None:
-            self._arm(plan.second, self._seen)
-        self._play_outage(plan, plan.first)
-        if plan.second is None or plan.overlaps:
-            self._end_outages()
+        last, second = plan.first, plan.second
+        if plan.overlaps and second is not None:
+            self._play_outage(plan, plan.first, second)
         else:
-            self._hand_over(plan.first, plan.second)
-            self._play_outage(plan._replace(early="", late=self.main.name), plan.second)
-            self._end_outages()
-        self._call_after(plan)
+            self._play_outage(plan, plan.first)
+            if second is not None:
+                self._hand_over(plan.first, second)
+                self._play_outage(plan._replace(early=(), late=(self.main.name,)), second)
+                last = second
+        self._end_outages()
+        self._call_after(plan, last.host)
 
     # -- outages ----------------------------------------------------------------------------------
 
@@ -115,10 +117,7 @@ class PlanPlayer(Caller):
             self._begin(plan.first)
             return
         self._arm(plan.first, self._reactions.idle)
-        state = self._ctx.random.getstate()
-        self._ctx.random.seed(self._effects[plan.trigger].seed)  # other arguments may not reach the point
-        attempt = self._start(plan.trigger, self.first)
-        self._ctx.random.setstate(state)
+        attempt = self._start(plan.trigger, self.first, variant=self._effects[plan.trigger].variant)
         if attempt is not None:
             self._wait(self.rehearsal.timeout, lambda: self._armed is None or attempt.has_ended())
         self._await_point(plan.first, self._effects[plan.trigger])
@@ -129,37 +128,41 @@ class PlanPlayer(Caller):
             self._end_outages()
             self._begin(second)
             return
+        self._end_outages()
         self._arm(second, self._reactions.known)
-        self.run.end([self._lasting.pop().number])
         self._await_point(second, self._reactions.find_part(first.host).recovery)
 
-    def _play_outage(self, plan: Plan, outage: Outage) -> None:
-        began = self.run.world.now
-        others = [host for host in self._ctx.hosts if host != outage.host]
-        # A host that runs but is cut off may serve stale data.
-        stale = [outage.host] if outage.kind.startswith("cut") else others
+    def _play_outage(self, plan: Plan, outage: Outage, overlapping: Outage | None = None) -> None:
+        """Make the calls during an outage that has begun, and return when it is due to end."""
+        world, period = self.run.world, self._reactions.period
+        end = world.now + self._measure_length(outage)
+        if overlapping is not None and overlapping.point is not None:
+            self._arm(overlapping, self._seen)
         self.run.wait(AT_ONCE)
-        if outage.length is Length.SHORT:
-            attempt = self._start(plan.early, self.second, others)
-            if plan.early:
-                self._wait(self._reactions.period, bool if attempt is None else attempt.has_ended)
-            return
-        await_retry = self._watch_retry()
-        attempt = self._start(plan.early, self.second, others)
-        end = began + self._measure_length(outage)
+        has_retried = self._watch_retry()
         if outage.kind == LOST_REPLY:
-            self._complete_started(plan.early, attempt)
-            self._wait(self.rehearsal.timeout, await_retry)
+            self._call_in_turn(plan.early, period, world.now + self.rehearsal.timeout / 3)
+            self._wait(self.rehearsal.timeout, has_retried)
             return
-        if attempt is not None:
-            self._wait(end - self.run.world.now, attempt.has_ended)
-            if attempt.is_answered and plan.at_once:
-                self._read(self.first, stale)
-        self._wait(end - self.run.world.now)
-        self._complete(plan.late, self.second, others, within=self._reactions.period)
+        if outage.length is Length.SHORT:
+            self._call_in_turn(plan.early, period, world.now + period)
+            return
+        # A host that runs but is cut off may serve stale data.
+        stale = self._list_others() if outage.kind == CRASH else [outage.host]
+        if self._call_in_turn(plan.early, period, end) and plan.early:
+            self._read(self.first, stale)
+        self._wait(end - world.now)
+        failover = max(part.failover or 0.0 for part in self._list_parts(outage.host))  # a client may have to time out first
+        self._call_in_turn(plan.late, period + failover, world.now + self._measure_length(outage))
+        if overlapping is not None and len(self._lasting) == 1:
+            self._begin(overlapping)
         if plan.idle_writes:
             self._try(self.main.name, self.idle, stale)
         self._read(self.idle, stale)
+        if overlapping is not None and overlapping.length is not Length.SHORT:
+            self._end_outages(kept=1)
+            self._wait(self._lasting[-1].time + self._measure_length(overlapping) - world.now)
+            self._read(self.idle, stale)
 
     def _watch_retry(self) -> Callable[[], bool]:
         """Return a test of whether the first client has stopped waiting for its reply."""
@@ -167,20 +170,28 @@ class PlanPlayer(Caller):
         slices, sends = machine.slices, machine.sends
         return lambda: self.run.session.is_idle(self.first) or (machine.slices > slices and machine.sends > sends)
 
-    def _end_outages(self) -> None:
+    def _end_outages(self, kept: int = 0) -> None:
+        """End the lasting outages, except for the latest `kept` ones."""
         self._armed = None
         if any(not attempt.is_answered for attempt in self._pending):
             self._note_reaction()
-        lasting, self._lasting = self._lasting, []
-        self.run.wait(AT_ONCE / 10)
-        self.run.end([each.number for each in lasting])
+        count = len(self._lasting) - kept
+        ending, self._lasting = self._lasting[:count], self._lasting[count:]
+        self.run.end([each.number for each in ending])
+
+    def _list_others(self) -> list[str]:
+        """Return the hosts that are not out.  Half of the time, only those count that the main write has reached."""
+        others = [host for host in self._ctx.hosts if all(host != each.outage.host for each in self._lasting)]
+        reached = {point.host for point in self._effects.get(self.main.name, Effect()).points}
+        near = [host for host in others if host in reached]
+        return near if near and self._ctx.random.random() < 0.5 else others
 
     # -- times ------------------------------------------------------------------------------------
 
     def _list_parts(self, host: str) -> list[Reaction]:
         """Return the parts that a host may play by now, which are those of all hosts with its program."""
         groups, _ = group_replicas(self._ctx.scenario)
-        replicas = next((group for group in groups if host in group), [host] if host != ALL else self._ctx.hosts)
+        replicas = next((group for group in groups if host in group), [host])
         return [self._reactions.find_part(each) for each in replicas]
 
     def _extend(self, seconds: float) -> float:
@@ -198,22 +209,31 @@ class PlanPlayer(Caller):
 
     # -- calls ------------------------------------------------------------------------------------
 
-    def _start(self, name: str, client: str, hosts: Sequence[str] = ()) -> Attempt | None:
+    def _start(self, name: str, client: str, hosts: Sequence[str] = (), variant: int | None = None) -> Attempt | None:
         if name == REVOCATION:
             self.revoke()
-        elif name and (attempt := self.start(self.operations[name], client, hosts)):
+        elif attempt := self.start(self.operations[name], client, hosts, variant):
             self._pending.append(attempt)
             return attempt
         return None
 
-    def _complete(self, name: str, client: str, hosts: Sequence[str] = (), within: float | None = None) -> None:
-        """Make a call, and wait for it and for the work that it leaves."""
-        self._complete_started(name, self._start(name, client, hosts))
+    def _call_in_turn(self, names: Sequence[str], patience: float, end: float = inf) -> bool:
+        """Make calls, and wait for each and for the work that it leaves.  Return True if all were answered.
 
-    def _complete_started(self, name: str, attempt: Attempt | None) -> None:
-        self.rehearsal.finish(attempt)
-        if any(point.is_background for point in self._effects.get(name, Effect()).points) or name == REVOCATION:
-            self._wait(self._extend(self._effects[name].seconds))
+        A call that takes more than `patience` seconds stays open, and another client makes the next.  No wait lasts beyond `end`.
+        """
+        world, attempts = self.run.world, []
+        for name in names:
+            effect = self._effects.get(name, Effect())
+            # Some arguments make a call do nothing, and the measured ones do not.
+            variant = effect.variant if effect.seconds and self._ctx.random.random() < 0.5 else None
+            attempt = self._start(name, self.second, self._list_others(), variant)
+            if attempt is not None:
+                attempts.append(attempt)
+                self._wait(min(end - world.now, patience), attempt.has_ended)
+            if effect.seconds:
+                self._wait(min(end - world.now, self._extend(effect.seconds)))
+        return all(attempt.is_answered for attempt in attempts)
 
     def _try(self, name: str, client: str, hosts: Sequence[str]) -> None:
         """Start a call, and wait for its end unless an outage blocks it."""
@@ -225,17 +245,27 @@ class PlanPlayer(Caller):
         for spec in self._ctx.random.sample(self._readers, min(len(self._readers), _MOST_CALLS)):
             self._try(spec.name, client, hosts)
 
-    def _call_after(self, plan: Plan) -> None:
-        """Read before a write can hide a loss, call each write, and read again."""
-        outage = plan.second or plan.first
+    def _call_after(self, plan: Plan, host: str) -> None:
+        """Read before a write can hide a loss, call each write, and read again.  The calls prefer the host that has just returned."""
+        recovery = self._extend(max(part.recovery.seconds for part in self._list_parts(host)))
         if not plan.at_once:
-            self._wait(self._extend(max(part.recovery.seconds for part in self._list_parts(outage.host))))
-        self._await_client()
-        self._read(self.idle, [outage.host])
+            self._wait(recovery)
+        self.await_client()
+        self._read(self.idle, [host])
         self._wait(self.rehearsal.timeout, lambda: all(attempt.has_ended() for attempt in self._pending))
+        if plan.restart:
+            self.run.inject(vary_fault(list_outages(self._ctx, plan.restart)[CRASH][0], duration=AT_ONCE))
+            self.run.wait(2 * AT_ONCE)
+            self._await_answer()
         others = [spec for spec in self._writers if spec is not self.main]
         others = self._ctx.random.sample(others, min(len(others), _MOST_CALLS))
         # A new result would take the place of those from before the outage.
         for spec in sorted([self.main, *others], key=lambda spec: not takes_earlier(spec)):
-            self._try(spec.name, self.first, [outage.host])
+            self._try(spec.name, self.first, [host])
         self._read(self.second, ())
+
+    def _await_answer(self) -> None:
+        """Read, and once more after the slowest recovery if that was not answered."""
+        if self._readers and not self.call(self._readers[0], self.idle):
+            self._wait(self._extend(max(part.recovery.seconds for part in self._reactions.parts)))
+            self.call(self._readers[0], self.idle)
