@@ -32,6 +32,7 @@ from .explore.nemeses.pause_race import pause_race
 from .explore.nemeses.poisson import poisson, targeted
 from .explore.nemeses.quorum_contention import partial_broadcasts, quorum_contention
 from .explore.nemeses.rehearsed.nemesis import late_writes, overlaps, recovery_faults, unsynced_writes
+from .explore.nemeses.short_runs.nemesis import short_runs
 from .explore.nemeses.single_faults.nemesis import first_start, single_faults
 from .explore.nemeses.slow_disk import slow_disk
 from .explore.nemeses.spared_host import spared_host
@@ -70,6 +71,7 @@ __all__ = [
     "quorum_contention",
     "read_again",
     "recovery_faults",
+    "short_runs",
     "single_failover",
     "single_faults",
     "slow_disk",

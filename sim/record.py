@@ -83,11 +83,13 @@ class FailoverTime(msgspec.Struct, frozen=True):
         seconds: The virtual time that replacing a killed leader took, or None if there was no failover.
         role: The leader's role, or "" if the scenario has no roles.
         calm: The scenario's time for recovery.
+        host: Without a single leader, the host whose outage has stopped the writes for longest.
     """
 
     seconds: float | None
     role: str
     calm: float
+    host: str = ""
 
 
 class Statistics(msgspec.Struct, frozen=True):

@@ -72,10 +72,10 @@ from .batches import run_last_turns, tallies_of
 from .console import ProgressLog, exit_code_for, print_json, progress_bar, result_console, show, tell, verdict_to_dict
 from .cores import count_usable_cores, is_worth_workers
 from .explore_results import (
+    advise_on_few_schedules,
     campaign_of,
     complete_single_faults,
     describe_failed_call,
-    doubt_few_schedules,
     pool_for,
     run_into_results,
     save_doubts,
@@ -178,7 +178,7 @@ class _Campaign:
             self._progress.stop_task(self._task)
         self.state.close(has_failed=record is not None, is_interrupted=interrupt())
         if record is None and not interrupt() and self._limit.is_reached():
-            self.tally.given_doubts += doubt_few_schedules(self.tally.schedules, self._limit.start_another(MINUTE))
+            self.tally.given_doubts += advise_on_few_schedules(self.tally.schedules, self._limit.start_another(MINUTE))
         if record is None and self.state.deferred:  # a resumed search must not skip them
             self.next = min(self.next, *self.state.deferred)
         if interrupt.requested and self.tally.schedules == 1 and self.tally.status is Status.UNKNOWN:

@@ -20,13 +20,13 @@ from ..explore.campaign.batch import Batch, Campaign
 from ..explore.campaign.deferral import describe_deferred
 from ..explore.campaign.executors import Pool, cluster, processes
 from ..explore.campaign.failed_call import save_failed_call
+from ..explore.campaign.few_schedules import doubt_few_schedules
 from ..explore.campaign.profiler import why_slow
 from ..explore.campaign.results import Results, ResultsError
 from ..explore.campaign.search_state import SearchState
 from ..explore.generate import generate, survey_single_faults
 from ..explore.storage.doubt_files import save_first_runs
 from ..explore.storage.unfinished_runs import UnfinishedRun, save_unfinished
-from ..explore.support.options import PROFILES
 from ..explore.support.time_limits import TimeLimit
 from ..properties.verdict import Status
 from ..report.campaigns.stats import Tally
@@ -42,10 +42,10 @@ from .heartbeat import judging_limit
 from .interrupt import Interruptible
 
 __all__ = [
+    "advise_on_few_schedules",
     "campaign_of",
     "complete_single_faults",
     "describe_failed_call",
-    "doubt_few_schedules",
     "pool_for",
     "run_into_results",
     "save_doubts",
@@ -71,13 +71,9 @@ def campaign_of(options: Namespace, seconds: float = inf) -> Campaign:
     return Campaign(options.scenario, options.seed, *chosen, seconds=seconds, folder=str(options.out))
 
 
-def doubt_few_schedules(schedules: int, limit: TimeLimit) -> list[Doubt]:
-    """Return advice if a search has reached fewer schedules within its `limit` than a test's minimum.  None at all is a graver doubt."""
-    usual = PROFILES["default"]
-    if not 0 < schedules < usual:
-        return []
-    message = f"Only {schedules:,} of the usual {usual:,} schedules ran within the time limit of {limit.describe()}."
-    return [Doubt("few-schedules", Severity.ADVICE, message, "Give --examples to run more, or --jobs to use more cores.")]
+def advise_on_few_schedules(schedules: int, limit: TimeLimit) -> list[Doubt]:
+    """Return advice if its `limit` has ended a search at its very beginning."""
+    return doubt_few_schedules(schedules, limit, Severity.ADVICE, "Give --examples to run more, or --jobs to use more cores.")
 
 
 def complete_single_faults(options: Namespace, scenario: type[Scenario], tally: Tally) -> None:
@@ -228,7 +224,7 @@ def run_into_results(options: Namespace, scenario: type[Scenario], seconds: floa
         report.tally.is_strict = options.strict
         report.tally.cap_note = cap_note
         if is_late and not interrupt:
-            few = doubt_few_schedules(report.tally.schedules, limit.start_another(seconds))
+            few = advise_on_few_schedules(report.tally.schedules, limit.start_another(seconds))
             report.tally.given_doubts += [*state.doubt_unfinished(), *few]
         if not interrupt and len(report.seeds) == 1:  # each seed has its own list
             complete_single_faults(options, scenario, report.tally)

@@ -230,20 +230,19 @@ class Calibration:
 
     @cached_property
     def election_seconds(self) -> float | None:
-        """The virtual time that a failover takes, or None if there is none.  Without roles it is the slowest of all hosts."""
-        scenario = self.scenario
-        if scenario.roles:
-            return None if self.failover is None else self.failover.seconds
-        if not is_protocol(scenario):
-            return None
-        slowest = self.reactions.find_slowest_failover()
+        """The virtual time that a failover takes, or None if there is none.  Without a single leader it is the slowest of all hosts."""
+        if self.failover is not None:
+            return self.failover.seconds
+        slowest = self.reactions.find_slowest_failover() if is_protocol(self.scenario) else None
         return None if slowest is None else slowest.failover
 
     def report_failover(self) -> FailoverTime | None:
         """Return the failover time for a summary.  Return None if no schedule has needed it, or if the scenario can have none."""
         if "election_seconds" not in vars(self) or not is_protocol(self.scenario):
             return None
-        return FailoverTime(self.election_seconds, next(iter(self.scenario.roles), ""), self.scenario.calm)
+        slowest = self.reactions.find_slowest_failover() if self.failover is None else None
+        host = "" if slowest is None else slowest.hosts[0]
+        return FailoverTime(self.election_seconds, next(iter(self.scenario.roles), ""), self.scenario.calm, host)
 
     @cached_property
     def programs(self) -> ProgramMeasurement:

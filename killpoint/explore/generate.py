@@ -19,8 +19,8 @@ run that is quick to shrink.
 
 A **live** nemesis draws a schedule by running it, and so can react to the system.  The director (`nemeses/director/`), long runs
 (`nemeses/long_runs/`) and the nemeses of `nemeses/rehearsed/` are live.  They record ordinary actions, so replaying and shrinking need no
-nemesis.  A search begins with single faults (`nemeses/single_faults/`), which are live too.  They and the director take most of the
-opening's numbers.  A search with a time limit may stop a live nemesis early (`support/shortening.py`).
+nemesis.  A search begins with single faults (`nemeses/single_faults/`) and short runs (`nemeses/short_runs/`), which are live too.  They and
+the director take most of the opening's numbers.  A search with a time limit may stop a live nemesis early (`support/shortening.py`).
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ from ..sim.base.run_options import FULL, UNPROBED, RunOptions
 from ..sim.fault import vary_fault
 from ..sim.faults import Flap, Partition, Swizzle
 from ..sim.noise import keyed_integer
-from ..sim.record import HeldSteps, Record, SingleFault
+from ..sim.record import HeldSteps, Record, ShortRun, SingleFault
 from ..sim.scenario import Scenario
 from ..sim.scenario.unique_values import number_in_order
 from ..sim.scenario.validation import first_scenario_problem
@@ -50,12 +50,12 @@ from .inspection.reactions import Reactions
 from .nemeses.base import Nemesis, NemesisLike
 from .nemeses.calls import Arguments, drop_placeholders
 from .nemeses.context import MAX_ACTIONS, Context, fault_mix, find_contract
-from .nemeses.default import DEFAULT, DIRECTED, LIVE, SHARES, find_share, reserve_numbers
+from .nemeses.default import DEFAULT, DIRECTED, LIVE, SHARES, SHORT, find_share, is_slow_service, reserve_numbers
 from .nemeses.lasting_fault import lasting_fault
 from .nemeses.long_runs.nemesis import can_run_long, long_runs
 from .nemeses.poisson import poisson
 from .nemeses.selection import is_built_in, requested, select
-from .nemeses.shares import Allocator, Share, Turn
+from .nemeses.shares import Allocator, Share, Turn, put_ahead
 from .nemeses.short_runs.measurement import measure_reactions
 from .nemeses.single_faults.nemesis import extend_list, single_faults
 from .nemeses.starts import limit_starts
@@ -77,6 +77,7 @@ __all__ = [
     "find_turn",
     "generate",
     "generate_named",
+    "prefers_short_runs",
     "survey_single_faults",
 ]
 
@@ -99,12 +100,13 @@ _OWN = Share(poisson, 7 * find_share(lasting_fault.name).share, applies=lambda _
 _calibrations: WeakKeyDictionary[type[Scenario], Calibration] = WeakKeyDictionary()
 _allocators: WeakKeyDictionary[type[Scenario], tuple[object, dict[object, Allocator]]] = WeakKeyDictionary()
 """The options of each scenario's latest search, and its allocators by their rows."""
+_preferences: WeakKeyDictionary[type[Scenario], dict[str | None, bool]] = WeakKeyDictionary()
 
 
 class Generated(NamedTuple):
     """A schedule and the names of the nemeses that drew it, the main one first.  `record` is its run, if a live nemesis has made one.
 
-    `Context` describes `is_long`, `single_fault` and `held_steps`.
+    `Context` describes `is_long`, `single_fault`, `held_steps` and `short_run`.
     """
 
     schedule: Schedule
@@ -113,6 +115,7 @@ class Generated(NamedTuple):
     is_long: bool = False
     single_fault: SingleFault | None = None
     held_steps: HeldSteps = HeldSteps()
+    short_run: ShortRun | None = None
 
     def find_run(self, schedule: Schedule) -> Record | None:
         """Return the live nemesis's run if it is a run of `schedule`, which spares a second one."""
@@ -228,7 +231,8 @@ def draw_schedule(
         may_differ = arguments is not None or schedule != ctx.record.schedule.replace(certificates=schedule.certificates)
         schedule = schedule.replace(catch_up=schedule.catch_up or may_differ)
     is_alone = len(ctx.used) == 1
-    return Generated(schedule, tuple(ctx.used), ctx.record, ctx.is_long, ctx.single_fault if is_alone else None, ctx.held_steps)
+    single_fault = ctx.single_fault if is_alone else None
+    return Generated(schedule, tuple(ctx.used), ctx.record, ctx.is_long, single_fault, ctx.held_steps, ctx.short_run)
 
 
 def _draw_numbered(
@@ -263,7 +267,18 @@ def find_turn(
 ) -> Turn:
     """Return the turn that schedule `number` is in the default search.  This may calibrate the scenario, and survey its single faults."""
     rows = [row for row in SHARES if row.nemesis.name not in without]
-    return _find_allocator(scenario, seed, mutant, budget, rows).find_turn(number)
+    allocator = _find_allocator(scenario, seed, mutant, budget, rows)
+    if number and SHORT not in without and prefers_short_runs(scenario, mutant):
+        return put_ahead(SHORT, number, allocator.find_turn)
+    return allocator.find_turn(number)
+
+
+def prefers_short_runs(scenario: type[Scenario], mutant: str | None) -> bool:
+    """Return True if most of the first schedules are short runs.  This may calibrate the scenario."""
+    known = _preferences.setdefault(scenario, {})
+    if mutant not in known:
+        known[mutant] = is_slow_service(_make_context(calibrate(scenario), _CALIBRATION_SEED, 0, mutant, None, None))
+    return known[mutant]
 
 
 def _offer_turn(ctx: Context, seed: int, budget: str | None, nemesis: str | NemesisLike | None, without: Collection[str]) -> None:
@@ -274,7 +289,7 @@ def _offer_turn(ctx: Context, seed: int, budget: str | None, nemesis: str | Neme
     if has_own or nemesis is not None:
         left_out.add(lasting_fault.name)
     if has_own or isinstance(nemesis, str):
-        left_out.add(single_faults.name)
+        left_out |= {single_faults.name, SHORT}
     find = cache(lambda: find_turn(scenario, seed, number, mutant=mutant, budget=budget, without=left_out))
 
     def takes_turn(ctx: Context, name: str) -> bool:

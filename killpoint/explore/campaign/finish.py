@@ -19,7 +19,7 @@ from msgspec.structs import replace
 from ...properties._support.interruption import check_watcher
 from ...sim.base.marks import HELD, Mark, skip
 from ...sim.base.run_options import FULL, RunOptions
-from ...sim.record import HeldSteps, Record, SingleFault
+from ...sim.record import HeldSteps, Record, ShortRun, SingleFault
 from ...sim.scenario import Scenario
 from ...sim.schedule import Schedule
 from ..generate import calibrate
@@ -40,6 +40,8 @@ class _Listed(Protocol):
     def single_fault(self) -> SingleFault | None: ...
     @property
     def held_steps(self) -> HeldSteps: ...
+    @property
+    def short_run(self) -> ShortRun | None: ...
 
 
 def finish_run(
@@ -90,4 +92,4 @@ def label_run(record: Record, scenario: type[Scenario], nemeses: tuple[str, ...]
     record = replace(record, nemeses=nemeses, failover=calibrate(scenario).report_failover())
     if listed is None:
         return record
-    return replace(record, single_fault=listed.single_fault, held_steps=listed.held_steps)
+    return replace(record, single_fault=listed.single_fault, held_steps=listed.held_steps, short_run=listed.short_run)

@@ -8,6 +8,9 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from ...sim.scenario import Scenario
+from ...sim.scenario.replicas import group_replicas
+
 __all__ = ["REVOCATION", "Effect", "Point", "Reaction", "Reactions"]
 
 REVOCATION = "a revocation"
@@ -63,6 +66,7 @@ class Reactions(NamedTuple):
         longest_timer: The longest sleep or timeout that a host or a client has set.
         idle: The keys of the sites that hosts reach without calls.
         known: The keys of all sites that they reach without faults.
+        work: The work of a start, one outage and its return.
     """
 
     parts: tuple[Reaction, ...] = ()
@@ -72,10 +76,16 @@ class Reactions(NamedTuple):
     longest_timer: float = 0.0
     idle: frozenset[int] = frozenset()
     known: frozenset[int] = frozenset()
+    work: int = 0
 
     def find_part(self, host: str) -> Reaction:
         """Return the entry of a host, which is empty if the host was not measured."""
         return next((part for part in self.parts if host in part.hosts), Reaction((host,)))
+
+    def list_parts(self, scenario: type[Scenario], host: str) -> list[Reaction]:
+        """Return the parts that a host may come to play, which are those of all hosts with its program."""
+        groups, _ = group_replicas(scenario)
+        return [self.find_part(each) for each in next((group for group in groups if host in group), [host])]
 
     def find_slowest_failover(self) -> Reaction | None:
         """Return the entry with the longest failover, or None if no host has one."""

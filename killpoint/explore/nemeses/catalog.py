@@ -12,12 +12,11 @@ from .lasting_fault import lasting_fault
 from .leader_churn import single_failover
 from .leader_pause import leader_pause
 from .pause_race import pause_race
-from .short_runs.nemesis import short_runs
 from .single_faults.nemesis import first_start
 
 __all__ = ["BUILT_IN"]
 
-_ON_REQUEST = (short_runs, chains, stale_leader, leader_pause, single_failover, crash_pairs, held_messages, stop_writing, read_again)
+_ON_REQUEST = (chains, stale_leader, leader_pause, single_failover, crash_pairs, held_messages, stop_writing, read_again)
 """These run only when they are named."""
 
 BUILT_IN = DEFAULT.named() | {nemesis.name: nemesis for nemesis in (key_theft, lasting_fault, first_start, pause_race, *_ON_REQUEST)}

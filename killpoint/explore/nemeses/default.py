@@ -14,7 +14,7 @@ from .base import Nemesis, NemesisLike, chance, first_of, when, with_background,
 from .bridge_restart import bridge_restart, can_bridge
 from .bursts import bursts
 from .contested_elections import can_contest, contested_elections
-from .context import Context
+from .context import USUAL_FAILOVERS, Context
 from .director.nemesis import hand_overs
 from .double_crash import CRASHES, can_crash_twice, double_crash
 from .fault_pairs import fault_pairs
@@ -33,7 +33,8 @@ from .rehearsed.overlaps import can_overlap
 from .rehearsed.recovery import can_crash
 from .rehearsed.unsynced import can_lose_writes
 from .shares import UNMEASURED, Share
-from .short_runs.nemesis import can_run_short, short_runs
+from .short_runs.nemesis import can_run_short, estimate_short_run, short_runs
+from .short_runs.outages import has_outages
 from .single_faults.cases import list_timed_cases
 from .single_faults.nemesis import estimate_case, list_cases, single_faults
 from .slow_disk import slow_disk
@@ -48,10 +49,12 @@ __all__ = [
     "LIVE",
     "LONG",
     "SHARES",
+    "SHORT",
     "UNALLOTTED",
     "add_backgrounds",
     "find_share",
     "is_directed",
+    "is_slow_service",
     "reserve_numbers",
     "surround",
 ]
@@ -101,12 +104,13 @@ SHARES = (
     Share(contested_elections, 5, _can_contest_with_calls, _measure(contested_elections)),
     Share(bridge_restart, 3, lambda ctx: not is_protocol(ctx.scenario) and can_bridge(ctx)),
     Share(poisson, 6),
-    Share(overlaps, 1 / 5, can_overlap, estimate_overlaps, tier=1),
-    Share(bridge_restart, 1 / 5, lambda ctx: is_protocol(ctx.scenario) and can_bridge(ctx), _measure(bridge_restart), tier=2),
-    Share(quorum_contention, 1 / 5, _can_thin_quorums, _measure(quorum_contention), tier=2),
-    Share(contested_elections, 1 / 5, _can_contest_with_calls, _estimate_early_contest, is_list=True, tier=2),
-    Share(contested_elections, 1 / 2, lambda ctx: not ctx.has_calls and can_contest(ctx), _measure(contested_elections), tier=3),
-    Share(forks, 1 / 2, can_fork, tier=4),
+    Share(short_runs, 1 / 4, can_run_short, estimate_short_run, tier=1),
+    Share(overlaps, 1 / 5, can_overlap, estimate_overlaps, tier=2),
+    Share(bridge_restart, 1 / 5, lambda ctx: is_protocol(ctx.scenario) and can_bridge(ctx), _measure(bridge_restart), tier=3),
+    Share(quorum_contention, 1 / 5, _can_thin_quorums, _measure(quorum_contention), tier=3),
+    Share(contested_elections, 1 / 5, _can_contest_with_calls, _estimate_early_contest, is_list=True, tier=3),
+    Share(contested_elections, 1 / 2, lambda ctx: not ctx.has_calls and can_contest(ctx), _measure(contested_elections), tier=4),
+    Share(forks, 1 / 2, can_fork, tier=5),
 )
 """The main nemeses.  The rows that apply to a scenario divide the work of its search in the ratio of their shares.
 
@@ -115,9 +119,9 @@ runs keep their floor until every plan has had a turn.
 """
 
 _ENDLESS_LIVE = (hand_overs, long_runs, unsynced_writes, recovery_faults, late_writes, overlaps)
-LIVE = (single_faults, *_ENDLESS_LIVE)
+LIVE = (single_faults, short_runs, *_ENDLESS_LIVE)
 """The nemeses that draw a schedule by running it.  They get no rewrites, which would undo their aim."""
-DIRECTED, LONG = hand_overs.name, long_runs.name
+DIRECTED, LONG, SHORT = hand_overs.name, long_runs.name, short_runs.name
 
 ADDITIONS = {
     "limp": Share(slow_disk, 1 / 2, lambda ctx: ctx.adds_faults),
@@ -142,6 +146,8 @@ _FIRST_FORKS = (7, 9, 11, 13, 15, 17, 21, 23, 25, 29, 31)
 """The numbers that are reserved for `forks`.  They are odd, because the first single faults take the even ones."""
 _FIRST_CONTESTS = (16, 18, 22, 26)
 """The numbers that are reserved for `contested-elections` on replicated apps, whose search may end soon after them."""
+_FIRST_SHORT = (19, 27)
+"""The numbers that are reserved for `short-runs`."""
 _MOST_FIRST_CASES = 12
 """The most single faults that begin a search."""
 
@@ -157,6 +163,7 @@ def reserve_numbers(scenario: type[Scenario], names: Collection[str]) -> dict[in
         (single_faults.name, first_cases),
         (overlaps.name, _FIRST_OVERLAPS if len(scenario.client_names()) > 1 and scenario._kp_draws_calls() else ()),
         (contested_elections.name, _FIRST_CONTESTS if _may_contest_early(scenario) else ()),
+        (SHORT, _FIRST_SHORT if scenario._kp_draws_calls() and has_outages(scenario) else ()),
         (DIRECTED, [number for number in range(UNMEASURED) if is_directed(scenario, number)]),
         (single_faults.name, later_cases),
     )
@@ -165,6 +172,16 @@ def reserve_numbers(scenario: type[Scenario], names: Collection[str]) -> dict[in
         if name in names:
             reserved.update(dict.fromkeys(numbers, name))
     return reserved
+
+
+def is_slow_service(ctx: Context) -> bool:
+    """Return True if short runs should get most of a search's first schedules.  This may measure the scenario.
+
+    The other nemeses suit a single leader, or timeouts that are short beside the gaps between their calls and faults.
+    """
+    if not find_share(SHORT).share or not is_protocol(ctx.scenario) or not can_run_short(ctx) or ctx.failover is not None:
+        return False
+    return any(part.outage.seconds > USUAL_FAILOVERS[1] for part in ctx.calibration.reactions.parts)
 
 
 def _may_contest_early(scenario: type[Scenario]) -> bool:
@@ -235,6 +252,7 @@ _TIMED = first_of(_take_turns(*(row.nemesis for row in SHARES if row.nemesis not
 DEFAULT_MAIN = first_of(_take_turns(*_ENDLESS_LIVE), _TIMED)
 DEFAULT = first_of(
     when(_has_case, single_faults),
+    _take_turns(short_runs),
     with_background(_take_turns(*_ENDLESS_LIVE), _add_sometimes("straggle"), _add_sometimes("partial")),
     with_rewrites(
         add_backgrounds(_TIMED),

@@ -11,7 +11,7 @@ from ...sim.faults import CompromiseKey
 from ...sim.schedule import Action
 from ..calibration import choose, log_uniform
 from .base import built_in
-from .context import Context
+from .context import Context, scale_to
 from .kinds import aim
 
 __all__ = ["poisson", "targeted"]
@@ -48,7 +48,8 @@ def _draw_fault(ctx: Context, stolen: set[str]) -> Fault:
         stolen.add(fault.issuer)
     duration = AT_ONCE
     if fault.duration > AT_ONCE:
-        duration = max(round(fault.duration * swarm.duration_scale, 4), AT_ONCE)
+        own_scale = max(scale_to(ctx._kp_measure_reaction(getattr(fault, "target", ""))), 1.0) / max(ctx.time_scale, 1.0)
+        duration = max(round(fault.duration * swarm.duration_scale * own_scale, 4), AT_ONCE)
     if "crash" in fault.tagged() and random.random() < swarm.restarts_at_once:
         duration = AT_ONCE
     if swarm.role is None:

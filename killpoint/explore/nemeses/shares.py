@@ -22,10 +22,13 @@ from typing import NamedTuple
 from .base import Nemesis
 from .context import Context
 
-__all__ = ["UNMEASURED", "Allocator", "Share", "Turn"]
+__all__ = ["UNMEASURED", "Allocator", "Share", "Turn", "put_ahead"]
 
 UNMEASURED = 32
 """The schedules before the first estimate of a cost, which takes runs of its own.  Reserved turns among them are free."""
+
+_AHEAD, _ROUNDS = 3, 60
+"""The numbers of `put_ahead`.  Their product is about the length of a list of short runs."""
 
 
 @dataclass(eq=False)
@@ -163,3 +166,12 @@ class Allocator:
             if not count:
                 return Turn(row.nemesis.name, counts[row.nemesis.name])
             steps = {row: 1}
+
+
+def put_ahead(name: str, number: int, find_turn: Callable[[int], Turn]) -> Turn:
+    """Return the turn of a number if one nemesis gets `_AHEAD` further turns after each of the first `_ROUNDS` that `find_turn` gives."""
+    rounds, place = divmod(number, _AHEAD + 1)
+    if rounds < _ROUNDS and place:
+        return Turn(name, rounds * _AHEAD + place - 1)
+    turn = find_turn(rounds if rounds < _ROUNDS else number - _ROUNDS * _AHEAD)
+    return Turn(name, turn.earlier + _ROUNDS * _AHEAD) if turn.name == name else turn

@@ -70,7 +70,7 @@ def _describe_activity(tally: Tally) -> Text:
         parts.append(tally.describe_longest())
     if tally.background_kinds and not tally.has_failed:
         parts.append(f"extra faults: {', '.join(clean(kind, 40) for kind in tally.background_kinds)}")
-    lines = [", ".join(filter(None, parts)), tally.describe_time_limits(), "" if tally.has_failed else tally.describe_lists()]
+    lines = [", ".join(filter(None, parts)), tally.describe_time_limits(), "" if tally.has_failed else _describe_lists(tally)]
     return Text("\n".join(filter(None, lines)))
 
 
@@ -174,12 +174,16 @@ def _kill_points(tally: Tally) -> Text | None:
     return Text(", ".join(f"{clean(name, 40)} {tally.boundaries[name]:,}" for name in names)) if names else None
 
 
+def _describe_lists(tally: Tally) -> str:
+    return "; ".join(filter(None, [tally.describe_lists(), tally.describe_remaining(tally.wall_seconds)]))
+
+
 def _verdict(tally: Tally, *, lists_untried: bool) -> list[RenderableType]:
     """Return the notes, the doubts, the reasons of failed properties, and the verdict line."""
     background = tally.describe_background()
     untried = tally.describe_untried() if lists_untried else ""
     notes = (
-        *([] if tally.has_failed else [tally.describe_longest(), tally.describe_lists(), untried]),
+        *([] if tally.has_failed else [tally.describe_longest(), _describe_lists(tally), untried]),
         tally.describe_time_limits(),
         describe_failover(tally.failover, has_kills=tally.has_kills),
         background,

@@ -59,7 +59,8 @@ def _direct(ctx: Context, style: Style) -> Sequence[Action] | None:
         ctx.unlimited()
     _reduce_noise(ctx)
     unit = _draw_unit(ctx)
-    phases = tuning.EXPENSIVE_PHASES if is_expensive(scenario) else tuning.PHASES
+    is_slow = ctx.failover is None and ctx.time_scale > 1  # short runs need the time
+    phases = tuning.EXPENSIVE_PHASES if is_expensive(scenario) or is_slow else tuning.PHASES
     until, most_work = scenario.run_for or inf, choose_most_work(scenario)
     ctx.swarm.start, ctx.swarm.span = 0.0, min(phases * tuning.PHASE_UNITS * unit, until)
     background = ctx.draw_backgrounds()

@@ -57,8 +57,12 @@ def measure_reactions(outer: Context) -> Reactions:
     with _open(outer) as watcher:
         watcher.period = period
         watcher.wait_within(period, _PERIOD_WORK)
-        parts[:_MOST_PARTS] = [watcher.watch_outage(part, known) for part in parts[:_MOST_PARTS]]
-    return Reactions(tuple(parts), tuple(calls.items()), theft.seconds, period, max(longest_timer, watcher.longest_timer), idle, known)
+        log = watcher.run.world.event_log
+        work, measured = log.work, parts[:_MOST_PARTS]
+        parts[:_MOST_PARTS] = [watcher.watch_outage(part, known) for part in measured]
+        work += (log.work - work) // len(measured)
+    longest_timer = max(longest_timer, watcher.longest_timer)
+    return Reactions(tuple(parts), tuple(calls.items()), theft.seconds, period, longest_timer, idle, known, work)
 
 
 @contextmanager
@@ -89,7 +93,7 @@ class _Watcher(Caller):
         self._keys = SiteKeys()
         self._counter = PointCounter(())
         self._points: list[Point] = []
-        self._began = self._latest = 0.0
+        self._began = self._last_new = 0.0
         self._is_background = False
         self.rehearsal.aim(self._visit)
 
@@ -118,15 +122,15 @@ class _Watcher(Caller):
         point = self._counter.count(site, key)
         if point is not None:
             self._points.append(point._replace(is_background=self._is_background))
-            self._latest = self.run.world.now
+            self._last_new = self.run.world.now
         return False
 
     def _begin(self, usual: frozenset[int] | set[int]) -> None:
         self._counter, self._points = PointCounter(usual), []
-        self._began = self._latest = self.run.world.now
+        self._began = self._last_new = self.run.world.now
 
     def _collect(self) -> Effect:
-        return Effect(tuple(self._points), round(self._latest - self._began, 4))
+        return Effect(tuple(self._points), round(self._last_new - self._began, 4))
 
     def watch_idle(self) -> frozenset[int]:
         """Let the timers of the start end, and then those that have replaced them.  Set `period`, and return the idle sites."""
@@ -143,7 +147,7 @@ class _Watcher(Caller):
         world = self.run.world
         last_work = world.event_log.work + most_work
         while not self.run.is_over and world.event_log.work < last_work:
-            left = min(self._latest + seconds, self._began + LONGEST) - world.now
+            left = min(self._last_new + seconds, self._began + LONGEST) - world.now
             if left < LATENCY / 10:
                 return
             self.wait_within(left, last_work - world.event_log.work)
@@ -154,12 +158,12 @@ class _Watcher(Caller):
         for variant in range(_WRITES if spec in self._writers else 1):
             self._begin(idle)
             self.call(spec, self.first, variant)
-            ended = self._latest = self.run.world.now
+            ended = self._last_new = self.run.world.now
             if spec in self._writers:
                 self._is_background = True
                 self._await_quiet(self.period, 2 * _PERIOD_WORK)
                 self._is_background = False
-            effects.append(Effect(tuple(self._points), round(self._latest - ended, 4), variant))
+            effects.append(Effect(tuple(self._points), round(self._last_new - ended, 4), variant))
         return max(effects, key=lambda effect: len(effect.points))
 
     def list_others(self) -> list[OperationSpec]:
@@ -202,7 +206,7 @@ class _Watcher(Caller):
         served = self._write_through([other for other in self._ctx.hosts if other != host])
         failover = served if served is not None and served > 2 * usual + 2 * LATENCY else None
         timeout = self._timers.longest_life if self._timers.longest_life > self.period + LATENCY else 0.0
-        self._latest = max(self._latest, self._began + max(failover or 0.0, timeout))
+        self._last_new = max(self._last_new, self._began + max(failover or 0.0, timeout))
         outage = self._collect()
         self._begin(self._counter.seen)
         run.end([number])
@@ -221,7 +225,7 @@ class _Watcher(Caller):
             return served is None and any(attempt.is_answered for attempt in attempts)
 
         while not self.run.is_over and log.work < first_work + _MOST_WORK and world.now < self._began + LONGEST:
-            elapsed, quiet = world.now - self._began, world.now - self._latest
+            elapsed, quiet = world.now - self._began, world.now - self._last_new
             if served is not None and quiet > self.period and (not is_outage or log.work > first_work + _QUIET_WORK):
                 break
             if quiet > max(self.longest_timer, self._ctx.scenario.calm) and log.work > first_work + 3 * _QUIET_WORK:

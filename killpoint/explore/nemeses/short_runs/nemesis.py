@@ -19,10 +19,10 @@ from .caller import make_opening_context
 from .measurement import SEED
 from .order import list_plans
 from .outages import ALL, list_outages
-from .player import PlanPlayer
 from .plans import Length, Plan, PlanDrawer
+from .player import PlanPlayer
 
-__all__ = ["can_run_short", "short_runs"]
+__all__ = ["can_run_short", "estimate_short_run", "short_runs"]
 
 _lists: WeakKeyDictionary[Calibration, tuple[object, list[Plan], int]] = WeakKeyDictionary()
 """The options of each scenario's latest search, its list, and the number of hosts in it."""
@@ -63,6 +63,11 @@ def short_runs(ctx: Context) -> Sequence[Action] | None:
     ctx.is_long = plan.first.length is Length.TIMERS
     ctx.short_run = ShortRun(place, len(plans), tuple(reacted), hosts)
     return record.schedule.actions
+
+
+def estimate_short_run(ctx: Context) -> float:
+    """Return the cost of a short run in ordinary runs.  It is about that of the calls and of one outage in the measurement."""
+    return ctx.calibration.count_runs(ctx.calibration.reactions.work)
 
 
 def _find_list(ctx: Context) -> tuple[list[Plan], int]:

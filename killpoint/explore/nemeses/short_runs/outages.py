@@ -5,10 +5,11 @@ from __future__ import annotations
 from ....properties.history import THIEF
 from ....sim.fault import AT_ONCE, Fault, vary_fault
 from ....sim.faults import Kill, Partition, Pause, PowerLoss
+from ....sim.scenario import Scenario
 from ..context import Context
 from ..rehearsed.rehearsal import sample_faults
 
-__all__ = ["ALL", "CRASH", "LOST_REPLY", "list_outages"]
+__all__ = ["ALL", "CRASH", "LOST_REPLY", "has_outages", "list_outages"]
 
 ALL = "all"
 """The target that stands for all system hosts."""
@@ -18,6 +19,11 @@ CUT_FROM_ALL = "cut from all"
 LOST_REPLY = "cut from the caller"
 """The kind that cuts a host off from one client, just before its reply."""
 _SAMPLES = 6
+
+
+def has_outages(scenario: type[Scenario]) -> bool:
+    """Return True if the mix names a kind of outage.  That needs no measurement."""
+    return not {kind.kind() for kind in (Kill, PowerLoss, Pause, Partition)}.isdisjoint(scenario.faults.names())
 
 
 def list_outages(ctx: Context, host: str) -> dict[str, list[Fault]]:

@@ -9,7 +9,6 @@ from math import inf
 from ....sim.fault import AT_ONCE, vary_fault
 from ....sim.noise import LATENCY
 from ....sim.scenario.earlier_results import takes_earlier
-from ....sim.scenario.replicas import group_replicas
 from ....sim.schedule import Boundary
 from ....sim.session import Session
 from ...inspection.reactions import REVOCATION, Effect, Reaction, Reactions
@@ -189,10 +188,7 @@ class PlanPlayer(Caller):
     # -- times ------------------------------------------------------------------------------------
 
     def _list_parts(self, host: str) -> list[Reaction]:
-        """Return the parts that a host may play by now, which are those of all hosts with its program."""
-        groups, _ = group_replicas(self._ctx.scenario)
-        replicas = next((group for group in groups if host in group), [host])
-        return [self._reactions.find_part(each) for each in replicas]
+        return self._reactions.list_parts(self._ctx.scenario, host)
 
     def _extend(self, seconds: float) -> float:
         """Return the longest that a measured reaction can take, if a periodic task has to notice its cause."""

@@ -125,6 +125,11 @@ class Case(NamedTuple):
     key: Hashable = None
     code: Hashable = None
 
+    @property
+    def is_surveyed(self) -> bool:
+        """True if the survey has found the case."""
+        return self.hit is not None or self.request is not None or self.handshake is not None or self.is_periodic
+
 
 def list_timed_cases(scenario: type[Scenario], mutant: str | None, seed: int, jobs: Collection[str] = ()) -> list[Case]:
     """Return a deployment of each version, each kind of the mix on each of its targets, and then a long outage of each host.

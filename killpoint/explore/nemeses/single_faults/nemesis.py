@@ -57,8 +57,7 @@ def single_faults(ctx: Context) -> Sequence[Action] | None:
         return None
     cases = list_cases(ctx, ctx.earlier)
     case = cases[ctx.earlier % len(cases)]
-    is_surveyed = case.hit is not None or case.request or case.handshake or case.is_periodic
-    seed = _find_survey_seed(ctx) if is_surveyed else ctx.header.seed
+    seed = _find_survey_seed(ctx) if case.is_surveyed else ctx.header.seed
     record, shortfall = _run_with_least_budget(ctx, seed, case)
     if record.failure is None and (revised := _revise_case(ctx, case, record)) != case:
         record, shortfall = _run_with_least_budget(ctx, seed, revised)
@@ -238,7 +237,8 @@ def _survey(outer: Context, variant: int, *, has_load: bool = True) -> Listing:
 
 def _run_case(ctx: Context, case: Case) -> tuple[Record, str]:
     """Return the run of a case, and the reason why its outage ended early, if it did."""
-    unit, shortfall = measure_unit(ctx), ""
+    target = "" if case.is_surveyed else getattr(case.fault, "target", "")  # a surveyed case must repeat the survey's waits
+    unit, shortfall = measure_unit(ctx, target), ""
 
     def play(session: Session) -> None:
         nonlocal shortfall

@@ -50,12 +50,16 @@ _LONGEST_PERIOD, _PERIOD_WORK = 3600.0, 15_000
 """The seconds of the longest sleep of a thread that a run waits for, and the most work of those waits."""
 
 
-def measure_unit(ctx: Context) -> float:
-    """Return the virtual seconds by which waits are scaled.  This may run the scenario, so call it before a run begins."""
+def measure_unit(ctx: Context, target: str = "") -> float:
+    """Return the virtual seconds that scale the waits around a target's fault.  This may run the scenario, so call it before a run begins."""
     duration = ctx.scenario.mutant(ctx.header.mutant).run_for
     if not ctx.has_calls:
         return max(duration or ctx.calibration.programs.seconds, LATENCY)
-    failover = ctx.election_seconds if is_replicated(ctx.scenario) else None
+    failover = None
+    if is_replicated(ctx.scenario):
+        failover = ctx._kp_measure_reaction(target)
+        if ctx.election_seconds is None:  # a brief reaction does not show how long the clients wait
+            failover = max(failover or 0.0, 1.0)
     return min(max(failover or 1.0, 0.1), (duration or inf) / (2 * _FAULT_UNITS))
 
 

@@ -18,6 +18,7 @@ from collections.abc import Mapping
 from statistics import fmean
 from typing import NamedTuple
 
+from ....explore.generate import prefers_short_runs
 from ....explore.nemeses.base import Nemesis
 from ....explore.nemeses.director.calls import divide_operations
 from ....explore.nemeses.selection import requested
@@ -45,6 +46,8 @@ _BESIDE_CALLS = {FREE: 1, AIMED: 2, MIXED: 2}
 """Only `mixed` shows the user's rules the states that a whole schedule of calls and faults leaves."""
 _IN_PLACE_OF_CALLS = {FREE: 1, AIMED: 4, MIXED: 1}
 """A schedule without calls cannot aim its faults, so `aimed` finds most bugs of `benchmarks.search.textbook_rules`."""
+_FOR_SHORT_RUNS = 2
+"""The factor on the share of `explored` if it begins with short runs.  A minute would otherwise end far before their list."""
 
 _SET_UP = 1000
 """The work that takes as long as a run's set-up and Hypothesis's draws.  Without it, rules that do nothing would get every run."""
@@ -77,7 +80,8 @@ def choose_shares(kind: type[MachineCore], *, may_aim: bool = True) -> dict[str,
     applies = {FREE: not is_narrowed, EXPLORED: follows, AIMED: has_aims, MIXED: follows}
     shares = {row: share for row, share in shares.items() if applies[row]}
     if is_explored:
-        shares[EXPLORED] = sum(shares.values())
+        is_service = not is_narrowed and prefers_short_runs(kind._kp_find_drawn_scenario(), kind.mutant)
+        shares[EXPLORED] = sum(shares.values()) * (_FOR_SHORT_RUNS if is_service else 1)
         if not _checks_without_rules(kind):  # the larger share goes where a wrong answer can fail
             shares[EXPLORED], shares[MIXED] = shares[MIXED], shares[EXPLORED]
     return shares
