@@ -5,7 +5,6 @@ Not every pair is possible.  So many plans are drawn, and the list is a greedy c
 
 from __future__ import annotations
 
-import os
 from collections.abc import Hashable, Iterable, Sequence
 from heapq import heapify, heappop, heappush
 from itertools import combinations, cycle, islice
@@ -22,8 +21,6 @@ def list_plans(drawer: PlanDrawer, random: Random) -> list[Plan]:
     """Return the list for one pass.  It ends with one plan for each host whose part another host has played."""
     others = [host for host in drawer.hosts if host not in drawer.leading]
     candidates = [drawer.draw(random, host) for host in islice(cycle(drawer.leading), _CANDIDATES)]
-    if os.environ.get("KP_RANDOM"):
-        return candidates
     return [*_cover(candidates, drawer.leading), *(drawer.draw(random, host) for host in others)]
 
 

@@ -46,7 +46,7 @@ _BESIDE_CALLS = {FREE: 1, AIMED: 2, MIXED: 2}
 """Only `mixed` shows the user's rules the states that a whole schedule of calls and faults leaves."""
 _IN_PLACE_OF_CALLS = {FREE: 1, AIMED: 4, MIXED: 1}
 """A schedule without calls cannot aim its faults, so `aimed` finds most bugs of `benchmarks.search.textbook_rules`."""
-_FOR_SHORT_RUNS = 2
+_FOR_SHORT_RUNS = 3
 """The factor on the share of `explored` if it begins with short runs.  A minute would otherwise end far before their list."""
 
 _SET_UP = 1000
