@@ -19,6 +19,7 @@ from killpoint.explore.support.errors import NemesisRefusedError
 
 NEMESES = (
     *("single-faults", "hand-overs", "lasting-fault", "long-runs", "unsynced-writes", "recovery-faults", "late-writes", "overlaps"),
+    "short-runs",
     *("transaction-races", "bridge-restart", "double-crash", "fault-pairs", "leader-churn", "pause-race", "targeted", "poisson"),
 )
 

@@ -10,7 +10,7 @@ from random import Random
 from typing import NamedTuple
 from weakref import WeakKeyDictionary
 
-from ....sim.faults import Kill, Partition, PowerLoss
+from ....sim.faults import Kill, LookupFailure, Partition, PowerLoss
 from ....sim.noise import LATENCY, keyed_integer
 from ....sim.record import Record, SingleFault
 from ....sim.schedule import QUORUM_SAFE, UNLIMITED, Action, Inject, Noise
@@ -174,7 +174,10 @@ def guess_impaired(ctx: Context, case: Case) -> int:
     is_deployed = case.deployment is not None or (case.hit is not None and ctx.header.jobs)
     if is_deployed and not case.is_quorum_safe:
         return 1
-    if case.fault is None or case.is_quorum_safe or case.fault.tagged().isdisjoint(("crash", "halt")):
+    if case.fault is None or case.is_quorum_safe:
+        return 0
+    # Over the budget, a lookup failure still hits the clients, so no second run would follow.
+    if case.fault.tagged().isdisjoint(("crash", "halt")) and not isinstance(case.fault, LookupFailure):
         return 0
     targets = case.fault._kp_list_targets()
     if "all" in targets:
