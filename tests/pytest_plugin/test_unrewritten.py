@@ -38,9 +38,10 @@ def test_killpoint_and_hypothesis_are_not_rewritten_but_the_project_is(pytester:
 
 
 @pytest.mark.medium
-def test_a_project_that_does_not_use_killpoint_keeps_its_rewritten_hypothesis(pytester: pytest.Pytester) -> None:
+def test_a_project_that_does_not_use_killpoint_loads_hypothesis_as_without_the_plugin(pytester: pytest.Pytester) -> None:
     pytester.makepyfile(f"{PRELUDE}\ndef test_theirs():\n    assert is_rewritten('hypothesis.stateful')")
-    pytester.runpytest_subprocess("-Werror").assert_outcomes(passed=1)
+    without = pytester.runpytest_subprocess("-Werror", "-p", "no:killpoint")  # the result depends on the version of Hypothesis
+    assert pytester.runpytest_subprocess("-Werror").parseoutcomes() == without.parseoutcomes()
 
 
 @pytest.mark.medium
@@ -49,7 +50,10 @@ def test_a_second_session_in_the_process_does_not_warn_about_imported_modules(py
     result = pytester.run(sys.executable, "-c", "import pytest; pytest.main([]); pytest.main([])")
     assert result.stdout.str().count("1 passed") == 2
     assert "cannot be rewritten; killpoint" not in result.stdout.str()
-    assert "cannot be rewritten; hypothesis" not in result.stdout.str()
+    pytester.makepyfile("import hypothesis\ndef test_nothing_else(): assert hypothesis")
+    without = pytester.run(sys.executable, "-c", "import pytest; pytest.main(['-pno:killpoint']); pytest.main(['-pno:killpoint'])")
+    warning = "cannot be rewritten; hypothesis"  # recent releases of Hypothesis cause it themselves
+    assert (warning in result.stdout.str()) == (warning in without.stdout.str())
 
 
 @pytest.mark.smoke("options0-False")

@@ -44,7 +44,7 @@ def no_time(monkeypatch):
 def test_a_slow_test_stops_early_and_says_how_little_it_tried():
     schedules, warning = explore(profile_given=True)
     assert schedules == 1
-    assert "Only 1 of the usual 150 schedules ran" in warning
+    assert "Only 1 schedule ran within the time limit" in warning
 
 
 @pytest.mark.medium
