@@ -196,7 +196,7 @@ def test_a_pass_takes_four_lines_and_its_doubts(killpoint: Killpoint) -> None:
     out = killpoint("explore", "explore_scenarios.py:OneServer", "--examples", 10).out
     size, activity, singles, verdict = [line for line in out.splitlines() if not line.startswith(("warning [", "note ["))]
     assert "10 schedules" in size
-    assert re.fullmatch(r"single faults: \d+ of \d+ tried", singles)
+    assert re.fullmatch(r"single faults: \d+ of \d+ tried; the untried runs would take .*", singles)
     assert re.search(r"longest outage [\d.]+ s, longest history \d+ calls", activity)
     assert verdict.startswith("verdict valid")
 

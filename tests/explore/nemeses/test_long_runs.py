@@ -403,7 +403,8 @@ def test_the_default_search_of_a_correct_system_passes_its_first_long_run():
 @pytest.mark.long_runs
 def test_a_long_run_of_the_default_search_replays():
     records = []
-    search(Mirror, seed=1, first=32, examples=33, each=lambda _number, record: records.append(record))
+    first = next(number for number in range(150) if find_turn(Mirror, 1, number).name == "long-runs")
+    search(Mirror, seed=1, first=first, examples=first + 1, each=lambda _number, record: records.append(record))
     assert records[0].nemeses[0] == "long-runs"
     assert run(records[0].schedule, Mirror).digest == records[0].digest
 

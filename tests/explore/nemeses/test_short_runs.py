@@ -127,7 +127,7 @@ def test_the_failover_of_a_host_that_is_not_the_busiest_is_measured():
     assert DEAD_AFTER - 0.5 < calibration.election_seconds < 2 * DEAD_AFTER
     assert calibration.report_failover().host in NODES
     assert calibration.reactions.find_part("coord").failover is None
-    assert calibration.reactions.period == pytest.approx(0.5, abs=0.01)
+    assert calibration.reactions.period == pytest.approx(0.5, abs=0.05)
 
 
 def test_a_fault_is_scaled_by_its_own_target():

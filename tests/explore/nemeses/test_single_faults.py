@@ -6,7 +6,7 @@ from single_fault_names import list_single_faults
 
 from killpoint import Inject, Noise, Scenario, faults, operation, unique
 from killpoint.explore.campaign import search
-from killpoint.explore.generate import generate_named
+from killpoint.explore.generate import find_turn
 from killpoint.properties import Durable
 from killpoint.report.campaigns.stats import Tally
 from killpoint.sim.session import run
@@ -118,7 +118,8 @@ def test_a_correct_store_passes_the_whole_list_and_the_search_then_moves_on():
     counts = count(explore(scenario, total, nemesis="single-faults"))
     counts.names = list_single_faults(scenario, 1)
     assert (counts.describe(), counts.describe_rest()) == (f"single faults: {total} of {total} tried", "")
-    assert "single-faults" not in generate_named(scenario, 1, 4 * total + 2).nemeses
+    turns = [find_turn(scenario, 1, number) for number in range(100 * total)]
+    assert [turn.earlier for turn in turns if turn.name == "single-faults"] == list(range(total))
 
 
 @pytest.mark.parametrize(("names", "target"), [("a", "a"), ("abc", "all")])
