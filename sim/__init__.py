@@ -20,7 +20,7 @@ Other packages import only the following modules, and from each only the names t
   `faults.forks`, `scenario.key_theft`, `fault_world`, `apps.entry`, `sqlite.connecting`, `servers`, `servers.pgbouncer`,
   `servers.postgres`, `servers.redis`, `scenario.thief_host`.
 - To validate it: `scenario.validation`, `scenario.settings`, `scenario.hash_seed`, `scenario.intent`, `scenario.schedule_validation`,
-  `scenario.models`, `scenario.operations`.
+  `scenario.models`, `scenario.operations`, `scenario.replicas`.
 - To choose the arguments of its calls: `scenario.argument_pools`, `scenario.keys`, `scenario.nested_values`, `scenario.placeholders`,
   `scenario.unique_values`, `workload.shared_arguments`, `base.hypothesis_generator`, `scenario.earlier_results`, `scenario.arguments`.
 - To prepare its apps: `apps.app_hosts`, `apps.reloading`, `apps.shared_state`, `trials.learning`, `trials.measurements`.
