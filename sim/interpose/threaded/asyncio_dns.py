@@ -10,7 +10,6 @@ from __future__ import annotations
 import asyncio
 import socket
 import sys
-import time
 from asyncio.selector_events import BaseSelectorEventLoop
 from collections.abc import Callable
 from typing import Any
@@ -20,6 +19,7 @@ import outcome
 from ...engines.deadlines import locate_caller
 from ...engines.delays import DelaySource
 from ...engines.patches import Patch
+from ...threaded import blocking
 from ...threaded.context import here
 from ...threaded.thread import SimThread
 from ..current import machine_of
@@ -75,7 +75,7 @@ async def _look_up(thread: SimThread, loop: Any, resolve: Callable[..., Any], *a
     with machine.world.resolver.defer_waits() as waits:  # an outage can begin at this very lookup
         result = outcome.capture(resolve, *arguments)
     for seconds in waits:
-        await loop.run_in_executor(None, time.sleep, seconds)
+        await loop.run_in_executor(None, blocking.block, machine, seconds)
     return result.unwrap()
 
 
