@@ -78,7 +78,9 @@ def project(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> pytes
     monkeypatch.setattr("killpoint.explore.shrink.shrinker.BUDGET", 60)  # also restores the budget after the test
     pytester.makeconftest(SHORT_SHRINKING)
     pytester.makepyfile(replicated_register=REGISTER.read_text(), test_example=EXAMPLE)
-    pytester.makeini("[pytest]\naddopts = --strict-markers -p no:cacheprovider\nfilterwarnings = error\n")
+    # Recent releases of Hypothesis opt out of rewriting, so pytest warns in each further session of a process.
+    ignored = "ignore:Module already imported so cannot be rewritten; hypothesis"
+    pytester.makeini(f"[pytest]\naddopts = --strict-markers -p no:cacheprovider\nfilterwarnings =\n    error\n    {ignored}\n")
     return pytester
 
 

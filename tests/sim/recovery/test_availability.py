@@ -8,7 +8,7 @@ import trio
 from hypothesis import Phase, settings
 
 from killpoint import Cluster, ClusterMachine, Failed, Scenario, faults, operation, unique
-from killpoint.explore.generate import generate
+from killpoint.explore.generate import find_turn, generate
 from killpoint.explore.nemeses.context import find_contract
 from killpoint.explore.shrink import shrink
 from killpoint.explore.support.options import ExploreOptions, use
@@ -228,17 +228,23 @@ def test_bad_arguments_are_refused(arguments):
         Available(**arguments)
 
 
+def find_lasting(scenario, seed, earlier):
+    """Return the number of a turn of `lasting-fault`.  Short runs come between the first schedules."""
+    return next(number for number in range(100) if find_turn(scenario, seed, number) == ("lasting-fault", earlier))
+
+
 @pytest.mark.medium
 @pytest.mark.parametrize("seed", range(3))
 def test_the_first_lasting_faults_are_the_decisive_ones(seed):
-    assert run(generate(Stubborn, seed, 6), Stubborn).failure.name == "Available"
-    outage, *_, lasting = (action.fault for action in generate(Correct, seed, 10).actions if isinstance(action, Inject))
+    assert run(generate(Stubborn, seed, find_lasting(Stubborn, seed, 0)), Stubborn).failure.name == "Available"
+    second = generate(Correct, seed, find_lasting(Correct, seed, 1))
+    outage, *_, lasting = (action.fault for action in second.actions if isinstance(action, Inject))
     assert (outage.target, lasting.target, lasting.duration) == ("n3", "n2", 0.0)
 
 
 @pytest.mark.slow
 def test_the_default_schedules_find_the_stall_and_pass_the_correction():
-    numbers = range(6, 300, 8)
+    numbers = [number for number in range(300) if find_turn(Stubborn, 0, number).name == "lasting-fault"]
     assert any(run(generate(Stubborn, 0, number), Stubborn).failure for number in numbers)
     for number in numbers:
         assert run(generate(AtRandom, 0, number), AtRandom).status is Status.VALID
@@ -250,7 +256,7 @@ def test_lasting_faults_obey_the_limits_of_the_mix(longest, is_met):
     class Limited(Correct):
         faults = faults.pauses(hosts=["n2"], longest=longest)
 
-    schedule = generate(Limited, 0, 6)
+    schedule = generate(Limited, 0, find_lasting(Limited, 0, 0))
     assert find_contract(Limited, None).enforce(schedule.actions) == schedule.actions
     assert run(schedule, Limited).judged["Available"].needs[0].met is is_met
 
@@ -263,9 +269,10 @@ def test_a_cluster_machine_finds_a_deaf_leader_in_the_same_run_as_a_search(tmp_p
         scenario = Stubborn
 
     Machine.TestCase.settings = settings(database=None, phases=[Phase.generate])
-    with use(ExploreOptions(seed=1, examples=7)), pytest.raises(PropertyFailedError, match="Available"):
+    schedules = find_lasting(Stubborn, 1, 0) + 1
+    with use(ExploreOptions(seed=1, examples=2 * schedules)), pytest.raises(PropertyFailedError, match="Available"):
         Machine.TestCase("runTest").runTest()
-    assert Machine.tally.schedules == 7
+    assert Machine.tally.schedules - Machine.tally.schedules // 16 == schedules  # each sixteenth run is Hypothesis's own
 
 
 @pytest.mark.medium
