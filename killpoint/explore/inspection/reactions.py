@@ -83,7 +83,7 @@ class Reactions(NamedTuple):
         return next((part for part in self.parts if host in part.hosts), Reaction((host,)))
 
     def list_parts(self, scenario: type[Scenario], host: str) -> list[Reaction]:
-        """Return the parts that a host may come to play, which are those of all hosts with its program."""
+        """Return the parts of all hosts with this host's program.  A failover may give the host any of these parts."""
         groups, _ = group_replicas(scenario)
         return [self.find_part(each) for each in next((group for group in groups if host in group), [host])]
 

@@ -36,7 +36,7 @@ SEED = 0
 _PERIOD_WORK = 600
 """The most work of waiting for the periodic tasks once."""
 _QUIET_WORK, _MOST_WORK = 1_200, 12_000
-"""The least and the most work of watching an outage.  A timeout that is checked by polling sets no timer, so watching goes on a while."""
+"""The least and the most work of watching an outage.  A timeout that is checked by polling sets no timer, so a quiet system is watched too."""
 _MOST_OPERATIONS, _MOST_PARTS = 8, 6
 """The most operations and outages that are measured."""
 _WRITES = 3

@@ -66,7 +66,7 @@ def short_runs(ctx: Context) -> Sequence[Action] | None:
 
 
 def estimate_short_run(ctx: Context) -> float:
-    """Return the cost of a short run in ordinary runs.  It is about that of the calls and of one outage in the measurement."""
+    """Return the cost of a short run in ordinary runs.  The estimate is the measured work of a start and one outage."""
     return ctx.calibration.count_runs(ctx.calibration.reactions.work)
 
 

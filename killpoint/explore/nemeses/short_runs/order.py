@@ -1,6 +1,6 @@
 """List plans that try each choice once, and then each pair of choices.
 
-Not every pair is possible.  So many plans are drawn, and the list is a greedy cover of the pairs that occur in them.
+Not every pair is possible.  The list is therefore a greedy cover of the pairs that occur in a sample of drawn plans.
 """
 
 from __future__ import annotations
