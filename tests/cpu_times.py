@@ -8,7 +8,7 @@ MOST_CPU_SECONDS = 3.0
 """The ceiling is 2 s.  The rest allows for a slow or busy machine."""
 
 
-def _read_cpu_seconds():
+def read_cpu_seconds():
     """Return the CPU time of this process and of the children that it has waited for."""
     return sum(os.times()[:4])
 
@@ -22,9 +22,9 @@ def _has_ceiling(item):
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_call(item):
     __tracebackhide__ = True
-    began = _read_cpu_seconds()
+    began = read_cpu_seconds()
     result = yield
-    seconds = _read_cpu_seconds() - began
+    seconds = read_cpu_seconds() - began
     if seconds > MOST_CPU_SECONDS and _has_ceiling(item):
         item.user_properties.append(("too_costly", f"{seconds:.1f}"))
     return result

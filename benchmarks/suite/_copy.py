@@ -44,7 +44,7 @@ class Copy:
             raise RefusalError(f"git cannot list the files of {checkout}: {listing.stderr.strip()}")
         for name in sorted(set(listing.stdout.split("\0")[:-1])):
             _copy_file(checkout / name, self._root / name)
-        self._environment = {**os.environ, "PYTHONPATH": str(self._root), "NIGHTLY": "", "PYTEST_ADDOPTS": ""}
+        self._environment = {**os.environ, "PYTHONPATH": str(self._root), "MORE_CASES": "", "PYTEST_ADDOPTS": ""}
         self._environment.pop("PYTHONDONTWRITEBYTECODE", None)
         self._check_links()
 

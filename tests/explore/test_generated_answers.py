@@ -98,7 +98,7 @@ def trace_plainly(program, file):
     return seen
 
 
-@pytest.mark.parametrize("seed", range(100 if os.environ.get("NIGHTLY") else 12))
+@pytest.mark.parametrize("seed", range(100 if os.environ.get("MORE_CASES") else 12))
 def test_answers_agree_with_plain_tracing(seed, tmp_path):
     random, file = Random(seed), tmp_path / "generated.py"
     source = [*HEAD.splitlines(), *generate_block(random, 2), "    time.sleep(1)", *generate_block(random, 1)]

@@ -15,7 +15,7 @@ from killpoint.explore.support.options import ExploreOptions, use
 
 pytestmark = pytest.mark.medium
 
-SEEDS = range(100 if os.environ.get("NIGHTLY") else 4)
+SEEDS = range(100 if os.environ.get("MORE_CASES") else 4)
 SETTINGS = settings(database=None, deadline=None, derandomize=True, stateful_step_count=20, suppress_health_check=list(HealthCheck))
 
 

@@ -45,7 +45,7 @@ COVER = [
 """The cells that run outside the nightly run.  Most use a script, which makes only one run."""
 
 TABLE = [(name, entry) for name, row in ROWS.items() for entry in row.entries]
-CELLS = TABLE if os.environ.get("NIGHTLY") else COVER
+CELLS = TABLE if os.environ.get("MORE_CASES") else COVER
 
 
 def run_command(*arguments):

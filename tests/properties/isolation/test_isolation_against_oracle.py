@@ -1,6 +1,6 @@
 """Compare the isolation verdicts with an oracle that tries every order, on small histories of databases with planted bugs.
 
-Set `NIGHTLY=1` to test many more histories.
+Set `MORE_CASES=1` to test many more histories.
 """
 
 import random

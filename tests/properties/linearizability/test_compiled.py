@@ -1,6 +1,6 @@
 """The compiled search takes the same steps and gives the same results as the Python search.
 
-Set `NIGHTLY=1` to test many more histories.
+Set `MORE_CASES=1` to test many more histories.
 """
 
 import random

@@ -1,6 +1,6 @@
 """Compare displayed orders with brute force: full ones are linearizations, and partial ones are as long as possible.
 
-Set `NIGHTLY=1` to test many more histories.
+Set `MORE_CASES=1` to test many more histories.
 """
 
 import random

@@ -1,6 +1,6 @@
 """Compare every specialized checker with the search and with brute force, on random histories with unique values.
 
-Set `NIGHTLY=1` to test many more histories.
+Set `MORE_CASES=1` to test many more histories.
 """
 
 import random

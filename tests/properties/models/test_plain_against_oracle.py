@@ -15,7 +15,7 @@ import pytest
 from killpoint import any_of, any_value
 from killpoint.properties import Complete, History, Invoke, Linearizable, Outcome, Status, verdict_of
 
-CASES = 1000 if os.environ.get("NIGHTLY") else 30
+CASES = 1000 if os.environ.get("MORE_CASES") else 30
 IDS = ("b", "d", "f")
 DOMAIN = ("a1", "a2", "b", "c1", "c2", "d", "e1", "e2", "f", "g1", "g2")
 """The ids of the histories, with room for the unseen ids before, between and after them."""

@@ -1,6 +1,6 @@
 """For any bytes, a reader returns a history or raises `ReadError`, in bounded time.
 
-The 10,000 inputs are random bytes and mutations of valid files of every format.  Set `NIGHTLY=1` to test many more.
+The 10,000 inputs are random bytes and mutations of valid files of every format.  Set `MORE_CASES=1` to test many more.
 """
 
 import bz2

@@ -1,6 +1,6 @@
 """The learned regular expressions give exactly the same values as the full parser.
 
-The 10,000 lines are plain and irregular, and most of them are operations.  Set `NIGHTLY=1` to test many more.
+The 10,000 lines are plain and irregular, and most of them are operations.  Set `MORE_CASES=1` to test many more.
 """
 
 import io

@@ -1,6 +1,6 @@
 """Histories exported for other checkers round-trip as far as the format allows, and match the input that those checkers expect.
 
-Each format gets 1,000 random histories.  Set `NIGHTLY=1` to test many more.
+Each format gets 1,000 random histories.  Set `MORE_CASES=1` to test many more.
 """
 
 import io

@@ -1,4 +1,4 @@
-"""Generated nested values go through every use, and through files into another process.  `NIGHTLY=1` tries 2,000."""
+"""Generated nested values go through every use, and through files into another process.  `MORE_CASES=1` tries 2,000."""
 
 import os
 import subprocess

@@ -1,6 +1,6 @@
 """Compare each workload checker with its definition.  Half of the small random histories have unknown outcomes.
 
-Set `NIGHTLY=1` to test many more histories.
+Set `MORE_CASES=1` to test many more histories.
 """
 
 import random

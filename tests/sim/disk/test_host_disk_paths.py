@@ -19,7 +19,7 @@ FILES = ("f", "d/f", "d/d/f", "..f")
 NAMES = ("f", "d", "new", ".", "..", "", "..f")
 SPELLINGS = ["/".join(parts) for length in (1, 2, 3) for parts in product(NAMES, repeat=length) if parts[0]]
 SPELLINGS = [path for path in SPELLINGS if os.path.normpath(path).split("/")[0] != ".."]
-SPELLINGS = [*SPELLINGS[:: 1 if os.environ.get("NIGHTLY") else 5], ".", Path("d/f"), "a\0"]
+SPELLINGS = [*SPELLINGS[:: 1 if os.environ.get("MORE_CASES") else 5], ".", Path("d/f"), "a\0"]
 
 
 def use(path, flags, action):

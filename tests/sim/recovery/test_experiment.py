@@ -123,7 +123,7 @@ def test_the_crashes_of_one_fault_are_spaced(fault, bug, expected):
     assert summarize(play(build(bug, size=3, tolerates=1), Inject(1, fault))) == expected
 
 
-@pytest.mark.parametrize("seed", range(60 if os.environ.get("NIGHTLY") else 10))
+@pytest.mark.parametrize("seed", range(60 if os.environ.get("MORE_CASES") else 10))
 @pytest.mark.slow
 @pytest.mark.smoke("0")
 def test_a_generated_system_fails_exactly_if_it_is_broken(seed):

@@ -168,7 +168,7 @@ changes = st.fixed_dictionaries(
         **dict.fromkeys(["has_idle_operation", "has_timer", "is_composed"], st.just(True)),
     },
 )
-quick = settings(max_examples=400 if os.environ.get("NIGHTLY") else 30, deadline=None, database=None)
+quick = settings(max_examples=400 if os.environ.get("MORE_CASES") else 30, deadline=None, database=None)
 
 
 @pytest.mark.smoke

@@ -10,7 +10,7 @@ import pytest
 
 pytest.importorskip("coverage")
 
-PROGRAMS = 40 if os.environ.get("NIGHTLY") else 3
+PROGRAMS = 40 if os.environ.get("MORE_CASES") else 3
 
 
 @pytest.mark.slow
