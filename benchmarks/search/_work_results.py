@@ -16,12 +16,13 @@ CLEAR_RISE = 1.5
 
 
 class Search(msgspec.Struct, frozen=True, omit_defaults=True):
-    """One search for one bug.  `nemesis` is None for the default search."""
+    """One search for one bug.  `nemesis` is None for the default search, and `without` names a nemesis that it leaves out."""
 
     bug: str
     seed: int
     cap: int
     nemesis: str | None = None
+    without: str | None = None
 
 
 class Result(msgspec.Struct, frozen=True):

@@ -3,7 +3,7 @@
     python -m benchmarks.search.work [--seeds 3] [--cap WORK] [--every N] [--nemesis NAME] [--record FILE] [--against FILE] [CASE ...]
 
 Work is `EventLog.work`, summed over all runs of a search, including calibration and rehearsals.  It depends on no clock.  A search that
-has not found its bug within the cap is a miss, and counts as the cap.  With `--nemesis`, `poisson` draws if that nemesis does not apply.
+has not found its bug within the cap is a miss, and counts as the cap.  With `--nemesis`, so does one to which that nemesis does not apply.
 
 `--against` repeats the recorded searches of the selected cases, with their own seeds and caps.  The exit code is 1 if the work has clearly
 risen, or else 2 if a selected service is not installed.
@@ -36,18 +36,34 @@ from benchmarks.support.command import Parser, parse_count
 from benchmarks.support.optional import INCOMPLETE
 from killpoint.explore.calibration import Calibration
 from killpoint.explore.campaign import search
+from killpoint.explore.generate import check_nemesis
+from killpoint.explore.nemeses.default import ADDITIONS, SHARES
 from killpoint.explore.nemeses.selection import available
+from killpoint.explore.nemeses.shares import Share
+from killpoint.explore.support.errors import NemesisRefusedError
 from killpoint.sim.record import Record
 from killpoint.sim.recording.event_log import EventLog
 from killpoint.sim.scenario import Scenario
 
 
+def list_rows(nemesis: str | None) -> list[Share]:
+    """Return the rows of the default search that have this nemesis."""
+    return [row for row in (*SHARES, *ADDITIONS.values()) if row.nemesis.name == nemesis]
+
+
 def measure(job: Search) -> Result:
     """Search until the first failure or the cap.  Call it in a new process, because a process calibrates a scenario only once."""
     _, system, planted = job.bug.split("/")
+    for row in list_rows(job.without):
+        row.share = 0
     # A stored calibration would make a second search cheaper.
     with tempfile.TemporaryDirectory() as folder, mock.patch.object(Calibration, "_open_cache", return_value=None):
-        return measure_search(job, *load_bug(system, planted, Path(folder)))
+        scenario, mutant = load_bug(system, planted, Path(folder))
+        try:
+            check_nemesis(scenario, job.nemesis, mutant=mutant)
+        except NemesisRefusedError:
+            return Result(job, job.cap, 0)
+        return measure_search(job, scenario, mutant)
 
 
 def measure_search(job: Search, scenario: type[Scenario], mutant: str | None) -> Result:

@@ -20,6 +20,7 @@ _DETAILS = (
     "guessed",
     "longest",
     "single",
+    "remaining",
     "untried",
     "novelty",
     "slow",
@@ -28,7 +29,8 @@ _DETAILS = (
     "background",
 )
 """The notes of a passing test that `-v` shows."""
-_BRIEF = (("checked",), ("waived", "unjudged"), ("longest",), ("single",))
+_LISTS = "single", "remaining"
+_BRIEF = (("checked",), ("waived", "unjudged"), ("longest",), _LISTS)
 """The notes on each further line without `-v`."""
 _LONGEST_NAME = 100
 _WIDTH, _MORE = 160, " ... (-v has the rest)"
@@ -47,7 +49,7 @@ def describe_explored(passed: Notes, prefix: str = "", *, is_verbose: bool) -> l
         lines.append(line if is_verbose else _cut(line))
         for group in groups:
             if text := "; ".join(notes[key] for key in group if key in notes):
-                is_whole = is_verbose or group in (("checked",), ("single",))  # the rest would cost another search
+                is_whole = is_verbose or group in (("checked",), _LISTS)  # the rest would cost another search
                 lines.append(f"    {text}" if is_whole else _cut(f"    {text}"))
     return lines
 

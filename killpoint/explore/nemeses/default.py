@@ -1,4 +1,4 @@
-"""The share of the work that each nemesis gets.  `benchmarks/search/work_alone.py` measures what the rows earn."""
+"""The share of the work that each nemesis gets.  `benchmarks/search/leave_out.py` measures what the rows earn."""
 
 from __future__ import annotations
 

@@ -10,7 +10,7 @@ from heapq import heapify, heappop, heappush
 from itertools import combinations, cycle, islice
 from random import Random
 
-from .plans import Plan, PlanDrawer
+from .plans import Length, Plan, PlanDrawer
 
 __all__ = ["list_plans"]
 
@@ -18,10 +18,16 @@ _CANDIDATES = 600
 
 
 def list_plans(drawer: PlanDrawer, random: Random) -> list[Plan]:
-    """Return the list for one pass.  It ends with one plan for each host whose part another host has played."""
+    """Return the list for one pass.  It ends with a long outage of each host whose part another host has played."""
     others = [host for host in drawer.hosts if host not in drawer.leading]
     candidates = [drawer.draw(random, host) for host in islice(cycle(drawer.leading), _CANDIDATES)]
-    return [*_cover(candidates, drawer.leading), *(drawer.draw(random, host) for host in others)]
+    return [*_cover(candidates, drawer.leading), *(_outlast_timers(drawer, random, host) for host in others)]
+
+
+def _outlast_timers(drawer: PlanDrawer, random: Random, host: str) -> Plan:
+    """Draw a plan whose first outage lasts beyond all timers, as far as the mix has a kind for that."""
+    plans = [drawer.draw(random, host) for _ in range(_CANDIDATES // 10)]
+    return next((plan for plan in plans if plan.first.length is Length.TIMERS), plans[0])
 
 
 def _cover(plans: Sequence[Plan], leading: Sequence[str]) -> list[Plan]:

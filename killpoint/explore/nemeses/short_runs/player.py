@@ -31,18 +31,24 @@ _MOST_CALLS = 4
 
 @dataclass
 class _Begun:
-    """An outage that has begun at `time`.  `number` is its position in the schedule, or None if the limits have refused it."""
+    """An outage that has begun at `time`.
+
+    Attributes:
+        number: Its position in the schedule, or None if the limits have refused it.
+        first_call: The number of calls that had started before it.
+    """
 
     outage: Outage
     number: int | None
     time: float
+    first_call: int
 
 
 class PlanPlayer(Caller):
     """Plays one plan.
 
     Attributes:
-        reacted: The hosts during whose outage the system has reached a new site, or a call has not succeeded.
+        reacted: The hosts during whose outage the system has reached a new site, or a new call has got no answer.
     """
 
     def __init__(self, ctx: Context, session: Session, reactions: Reactions, cutoff: Cutoff | None) -> None:
@@ -75,6 +81,7 @@ class PlanPlayer(Caller):
                 self._hand_over(plan.first, second)
                 self._play_outage(plan._replace(early=(), late=(self.main.name,)), second)
                 last = second
+        self._armed = None
         self._end_outages()
         self._call_after(plan, last.host)
 
@@ -86,7 +93,7 @@ class PlanPlayer(Caller):
         key = self._keys.find_key(site)
         if key not in self._seen:
             self._seen.add(key)
-            self._note_reaction()
+            self._note_reaction(self._lasting)
         if self._armed is not None:
             outage, counter = self._armed
             point = counter.count(site, key)
@@ -94,8 +101,9 @@ class PlanPlayer(Caller):
                 self._begin(outage, boundary)
         return False
 
-    def _note_reaction(self) -> None:
-        self.reacted.update(dict.fromkeys(each.outage.host for each in self._lasting if each.number is not None))
+    def _note_reaction(self, outages: Sequence[_Begun]) -> None:
+        struck = {strike.action for strike in self.run.session.strikes if strike.struck}
+        self.reacted.update(dict.fromkeys(each.outage.host for each in outages if each.number in struck))
 
     def _arm(self, outage: Outage, usual: Collection[int]) -> None:
         self._armed = outage, PointCounter(usual)
@@ -103,7 +111,8 @@ class PlanPlayer(Caller):
     def _begin(self, outage: Outage, boundary: Boundary | None = None) -> None:
         self._armed = None
         fault = self._ctx.random.choice(list_outages(self._ctx, outage.host)[outage.kind])
-        self._lasting.append(_Begun(outage, self.run.begin(fault, boundary=boundary), self.run.world.now))
+        number = self.run.begin(fault, boundary=boundary)
+        self._lasting.append(_Begun(outage, number, self.run.world.now, len(self._pending)))
 
     def _await_point(self, outage: Outage, effect: Effect) -> None:
         """Wait until an armed outage has begun.  If its point does not come, begin it now."""
@@ -127,8 +136,8 @@ class PlanPlayer(Caller):
             self._end_outages()
             self._begin(second)
             return
+        self._arm(second, self._seen)  # a recovery may begin in the instant of the return
         self._end_outages()
-        self._arm(second, self._reactions.known)
         self._await_point(second, self._reactions.find_part(first.host).recovery)
 
     def _play_outage(self, plan: Plan, outage: Outage, overlapping: Outage | None = None) -> None:
@@ -171,9 +180,9 @@ class PlanPlayer(Caller):
 
     def _end_outages(self, kept: int = 0) -> None:
         """End the lasting outages, except for the latest `kept` ones."""
-        self._armed = None
-        if any(not attempt.is_answered for attempt in self._pending):
-            self._note_reaction()
+        for begun in self._lasting:
+            if any(not attempt.is_answered for attempt in self._pending[begun.first_call :]):
+                self._note_reaction([begun])
         count = len(self._lasting) - kept
         ending, self._lasting = self._lasting[:count], self._lasting[count:]
         self.run.end([each.number for each in ending])
