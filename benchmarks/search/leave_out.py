@@ -6,7 +6,8 @@
 2. Each search is repeated without the nemesis that has found its bug.  Leaving out any other would only have saved work.
 3. Each nemesis searches alone for the bugs that most seeds have missed, with the first seed and half of the cap.
 
-The third step also covers the nemeses that run only on request, and those whose first turn comes after the cap.  Results are kept as in `work.py`.
+The third step also covers the nemeses that run only on request, and those whose first turn comes after the cap.
+Results are kept as in `work.py`.
 """
 
 from collections import Counter
