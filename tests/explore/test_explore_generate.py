@@ -101,7 +101,11 @@ def test_a_scenario_without_operations_gets_no_calls() -> None:
         """No operations."""
 
         hosts: ClassVar = OneServer.hosts
+        faults = faults.kills()
         run_for = 2.0
+
+    kinds = {type(action) for number in range(3) for action in generate(Nothing, 0, number).actions}
+    assert kinds == {Inject}
 
 
 @pytest.mark.parametrize(

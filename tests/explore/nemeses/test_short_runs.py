@@ -209,4 +209,4 @@ def test_a_pass_counts_the_hosts_and_the_list_and_estimates_the_rest():
     counts = tally.short_runs
     assert (counts.tried, counts.reacted, counts.hosts) == (list(range(12)), ["coord", "n1", "n2"], 3)
     assert f"3 of 3 hosts; short runs: 12 of {counts.listed} tried" in tally.describe_lists()
-    assert tally.describe_remaining(12 * 59.99).endswith(f"about {counts.listed - 12} minutes")
+    assert tally.describe_remaining(12 * 600 / (counts.listed - 12) - 0.01).endswith("about 10 minutes")

@@ -9,8 +9,7 @@ from collections import Counter
 
 import pytest
 from effort import effort
-from hypothesis import HealthCheck, given, settings
-from hypothesis import strategies as st
+from hypothesis import HealthCheck, settings
 from isolation_oracle import DATABASES, LEVELS, levels, random_history, random_lists, random_reads
 
 from killpoint.properties.history import Operation
@@ -41,9 +40,7 @@ def told(operations: list[Operation]) -> str:
 def test_lists_agree_with_every_order(kind: str) -> None:
     tally: Counter[str] = Counter()
 
-    @settings(EXAMPLES, max_examples=EXAMPLES.max_examples // len(DATABASES))
-    @given(st.integers(0, 1 << 32))
-    def agree(seed: int) -> None:
+    for seed in range(HISTORIES // len(DATABASES)):
         history = one_history(seed, "list-append", kind) if kind in DATABASES else random_lists(random.Random(seed))
         analysis = analyse(history, "list-append")
         assert not analysis.undecided
@@ -54,9 +51,7 @@ def test_lists_agree_with_every_order(kind: str) -> None:
             tally[f"{level} {possible}"] += 1
             assert not (possible and ruled_out), f"{level} holds, {[a.kind for a in analysis.anomalies]}\n{told(history)}"
             assert possible or ruled_out, f"{level} does not hold, and nothing was found\n{told(history)}"
-
-    agree()
-    assert min(tally["strict-serializable True"], tally["snapshot-isolation True"]) > 50, tally
+    assert min(tally["strict-serializable True"], tally["snapshot-isolation True"]) > HISTORIES // len(DATABASES) // 10, tally
 
 
 @pytest.mark.slow
@@ -64,9 +59,7 @@ def test_lists_agree_with_every_order(kind: str) -> None:
 def test_registers_agree_with_every_order(kind: str) -> None:
     tally: Counter[str] = Counter()
 
-    @settings(EXAMPLES, max_examples=EXAMPLES.max_examples // len(DATABASES))
-    @given(st.integers(0, 1 << 32))
-    def agree(seed: int) -> None:
+    for seed in range(HISTORIES // len(DATABASES)):
         history = one_history(seed, "rw-register", kind) if kind in DATABASES else random_reads(random.Random(seed))
         analysis = analyse(history, "rw-register")
         assert not analysis.undecided
@@ -82,7 +75,5 @@ def test_registers_agree_with_every_order(kind: str) -> None:
         if possible["strong-session-serializable"]:
             sequential = analyse(history, "rw-register", sequential_keys=True)
             assert "strong-session-serializable" not in sequential.ruled_out, f"{sequential.anomalies}\n{told(history)}"
-
-    agree()
     assert tally["possible True"] > 200, tally
     assert tally["possible False"] > 10 or kind == "serial", tally

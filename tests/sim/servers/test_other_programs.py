@@ -25,7 +25,7 @@ COMMANDS = {
     "etcd": ["etcd"],
     "nats": ["nats-server"],
 }
-SCHEDULES = dict.fromkeys(COMMANDS, 20) | {"mariadb": 8, "zookeeper": 8, "nats": 5, "rabbitmq": 2}  # these are slow
+SCHEDULES = dict.fromkeys(COMMANDS, 20) | {"mariadb": 8, "zookeeper": 8, "nats": 5}  # these are slow
 CLIENTS = ["kazoo", "paho", "pymysql"]
 
 
@@ -110,7 +110,19 @@ def test_the_saved_schedule_loses_a_message_in_nats():
     assert "Durable(add) fails" in done.stdout
 
 
-@pytest.mark.parametrize("program", COMMANDS)
+def test_rabbitmq_survives_a_kill_and_its_run_repeats(tmp_path):
+    """A search would start the server dozens of times, and each start takes many CPU seconds."""
+    require("rabbitmq")
+    kill = {"at": 5.0, "fault": "kill", "target": "broker", "duration": 0.1}
+    scenario = "benchmarks/servers/_program_scenarios.py:RabbitMQ"
+    path = tmp_path / "kill.json"
+    path.write_text(json.dumps({"format": "killpoint.schedule/1", "scenario": scenario, "seed": 0, "actions": [kill]}))
+    command = [sys.executable, "-m", "killpoint", "replay", path, "--json"]
+    first, second = (json.loads(subprocess.run(command, cwd=ROOT, capture_output=True, check=True).stdout) for _ in range(2))
+    assert first["digest"] == second["digest"]
+
+
+@pytest.mark.parametrize("program", [program for program in COMMANDS if program != "rabbitmq"])
 def test_the_server_survives_crashes_and_its_runs_repeat(program):
     require(program)
     done = run_python(ROOT, "-m", "benchmarks.servers.programs", program, f"--schedules={SCHEDULES[program]}")
