@@ -10,30 +10,29 @@
 `killpoint nemeses` lists them.
 """
 
+from typing import TYPE_CHECKING
+
 from .explore.nemeses.base import Nemesis, any_of, chance, first_of, when, with_background, with_rewrites
 from .explore.nemeses.bridge_restart import bridge_restart
 from .explore.nemeses.bursts import bursts
+from .explore.nemeses.catalog import REPLACEMENTS
 from .explore.nemeses.contested_elections import contested_elections
 from .explore.nemeses.context import Context, NotApplicableError
 from .explore.nemeses.default import DEFAULT
-from .explore.nemeses.director.nemesis import chains, hand_overs, stale_leader
-from .explore.nemeses.double_crash import crash_pairs, double_crash
-from .explore.nemeses.evidence import read_again, stop_writing
+from .explore.nemeses.director.nemesis import chains, hand_overs
+from .explore.nemeses.double_crash import double_crash
 from .explore.nemeses.fault_pairs import fault_pairs
 from .explore.nemeses.forks import forks
-from .explore.nemeses.held_messages import held_messages
 from .explore.nemeses.key_theft import key_theft
 from .explore.nemeses.lasting_fault import lasting_fault
 from .explore.nemeses.late_messages import late_messages
-from .explore.nemeses.leader_churn import leader_churn, single_failover
-from .explore.nemeses.leader_pause import leader_pause
+from .explore.nemeses.leader_churn import leader_churn
 from .explore.nemeses.long_runs.nemesis import long_runs
-from .explore.nemeses.pause_race import pause_race
 from .explore.nemeses.poisson import poisson, targeted
 from .explore.nemeses.quorum_contention import partial_broadcasts, quorum_contention
 from .explore.nemeses.rehearsed.nemesis import late_writes, overlaps, recovery_faults, unsynced_writes
 from .explore.nemeses.short_runs.nemesis import short_runs
-from .explore.nemeses.single_faults.nemesis import first_start, single_faults
+from .explore.nemeses.single_faults.nemesis import single_faults
 from .explore.nemeses.slow_disk import slow_disk
 from .explore.nemeses.spared_host import spared_host
 from .explore.nemeses.transaction_races import transaction_races
@@ -49,35 +48,26 @@ __all__ = [
     "chains",
     "chance",
     "contested_elections",
-    "crash_pairs",
     "double_crash",
     "fault_pairs",
     "first_of",
-    "first_start",
     "forks",
     "hand_overs",
-    "held_messages",
     "key_theft",
     "lasting_fault",
     "late_messages",
     "late_writes",
     "leader_churn",
-    "leader_pause",
     "long_runs",
     "overlaps",
     "partial_broadcasts",
-    "pause_race",
     "poisson",
     "quorum_contention",
-    "read_again",
     "recovery_faults",
     "short_runs",
-    "single_failover",
     "single_faults",
     "slow_disk",
     "spared_host",
-    "stale_leader",
-    "stop_writing",
     "targeted",
     "transaction_races",
     "unsynced_writes",
@@ -85,3 +75,11 @@ __all__ = [
     "with_background",
     "with_rewrites",
 ]
+
+if not TYPE_CHECKING:  # with this function, type checkers would accept any misspelt name
+
+    def __getattr__(name: str) -> object:
+        """Name the replacement of a removed nemesis.  `from ... import` would drop the text of an `AttributeError`."""
+        if replacement := REPLACEMENTS.get(name.replace("_", "-")):
+            raise ImportError(f"nemeses.{name} was removed; use nemeses.{replacement.replace('-', '_')}, or nemeses.DEFAULT")
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

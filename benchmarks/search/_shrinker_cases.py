@@ -119,5 +119,5 @@ CASES: dict[str, Case] = {
     "test-late-copy": generated("test_late_messages:BriefMemory"),
     "test-forgotten-promise": generated("test_bridge_restart:ForgetsPromises", "bridge-restart"),
     "test-partial-broadcast": generated("test_quorum_contention:AcceptDoesNotPromise", "quorum-contention,partial-broadcasts"),
-    "test-stale-leader": generated("test_stale_leader:LongestLogWins", "stale-leader"),
+    "test-stale-leader": generated("test_stale_leader:LongestLogWins", "hand-overs"),
 }

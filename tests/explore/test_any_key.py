@@ -298,31 +298,6 @@ def test_a_scenario_without_any_key_has_no_read_back() -> None:
     assert [strike.effect for strike in record.strikes] == ["never-reached"]
 
 
-@pytest.mark.medium
-def test_read_again_draws_its_fault_from_the_mix() -> None:
-    for number in range(5):
-        last = generate(Store, 1, number, nemesis="poisson,read-again").actions[-1]
-        assert (last.fault.kind(), last.boundary.event) == ("kill", "read-back")
-
-
-@pytest.mark.medium
-def test_stop_writing_leaves_one_key_alone_and_reads_it_at_the_end() -> None:
-    replaced = 0
-    for number in range(10):
-        before = generate(Pooled, 1, number, nemesis="poisson").actions
-        after = generate(Pooled, 1, number, nemesis="poisson,stop-writing").actions
-        pairs = zip(before, after[:-1], strict=False)
-        changed = [(old, new) for old, new in pairs if isinstance(old, Call) and old.operation != new.operation]
-        if changed:
-            key = after[-1].arguments["key"]
-            assert after[-1].operation == "get"
-            assert {(old.operation, new.operation, new.arguments["key"]) for old, new in changed} == {("put", "get", key)}
-            later = [action for action in after if isinstance(action, Call) and action.at > changed[0][0].at]
-            assert all(call.operation == "get" for call in later if call.arguments["key"] == key)
-            replaced += 1
-    assert replaced
-
-
 def test_the_summary_says_when_most_writes_are_overwritten_unread() -> None:
     def calls(reads_every: int) -> list[Call]:
         actions = []

@@ -50,7 +50,7 @@ def test_every_kind_of_fault_is_used_by_some_schedules_and_switched_off_in_other
     for number in range(MANY):
         kinds = {a.fault.kind() for a in generate(Rough, 3, number).actions if isinstance(a, Inject)}
         with_kind.update(kinds)
-    del with_kind["duplicate"], with_kind["reorder"], with_kind["hold"]  # `late-messages` and `held-messages` add these to every mix
+    del with_kind["duplicate"], with_kind["reorder"]  # `late-messages` adds these to every mix
     del with_kind["delay"]  # and `late-writes` adds this
     assert set(with_kind) == {"kill", "power-loss", "pause", "partition", "compromise-key"}
     assert all(MANY * 0.1 < times < MANY * 0.9 for times in with_kind.values())

@@ -1,4 +1,4 @@
-"""Rewrites of drawn schedules: pairs of crashes, and bursts of calls."""
+"""Double crashes, and bursts of calls."""
 
 from __future__ import annotations
 
@@ -11,39 +11,12 @@ from explore_scenarios import OneServer
 from killpoint import faults, operation, unique
 from killpoint.explore.generate import find_turn, generate
 from killpoint.explore.nemeses.bursts import add_burst_noise, group_calls
-from killpoint.explore.nemeses.double_crash import pair_crashes
-from killpoint.sim.fault import AT_ONCE
 from killpoint.sim.faults import Kill, Pause, PowerLoss
-from killpoint.sim.injecting.targeting import UNSYNCED
 from killpoint.sim.schedule import Call, Inject, Noise
 from killpoint.sim.session import run
 
 HOSTS = ("a", "b", "c")
 OTHERS = (Call(0.1, "c1", "write"), Inject(0.2, Pause(target="a")), Inject(0.3, Kill(target="log")))
-
-
-def pairs(number: int, fault: Kill | PowerLoss, hosts: tuple[str, ...] = HOSTS) -> list[Inject]:
-    """Return the actions that replace one crash."""
-    changed = list(pair_crashes((*OTHERS, Inject(0.4, fault)), hosts, {"log"}, Random(number)))
-    assert tuple(changed[:3]) == OTHERS
-    assert all(isinstance(action, Inject) for action in changed[3:])
-    return changed[3:]  # type: ignore[return-value]
-
-
-def test_a_crash_becomes_a_pair_whose_first_loses_unsynced_data() -> None:
-    for number in range(60):
-        first, second = pairs(number, Kill(target="leader", duration=0.5))
-        assert first.boundary is not None
-        assert (first.boundary.event, first.fault.duration) == (UNSYNCED, AT_ONCE)
-        assert second.fault.duration == 0.5
-        same = first.fault.target == second.fault.target
-        assert (type(first.fault), type(second.fault)) == ((Kill, PowerLoss) if same else (PowerLoss, Kill))
-
-
-def test_both_crashes_hit_a_single_host() -> None:
-    for number in range(20):
-        first, second = pairs(number, PowerLoss(target="a", keep="all"), ("a",))
-        assert (first.fault.target, second.fault) == ("a", PowerLoss(target="a", keep="all"))
 
 
 async def trusting(host):

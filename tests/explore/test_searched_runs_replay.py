@@ -16,7 +16,7 @@ from random import Random
 import pytest
 import trio
 
-from killpoint import Scenario, Unknown, any_key, app, faults, load, operation, sim, transactions, unique
+from killpoint import Scenario, Unknown, app, faults, load, operation, sim, transactions, unique
 from killpoint.explore.campaign import search
 from killpoint.explore.catalog import reference_to
 from killpoint.explore.nemeses.catalog import BUILT_IN
@@ -186,7 +186,6 @@ ONLY_ON = {
     "connection-reset": APPS,
     "connection-drop": APPS,
     "disk-rollback": IN_PROCESS,
-    "first-start": APPS,
     "forks": IN_PROCESS,
     "kill-child": [Processes],
     "preemption": [ThreadedApp, Processes],
@@ -212,7 +211,7 @@ def adapt(engine, subject):
     match subject.split():
         case ["faults", kinds]:
             settings = {"faults": faults.chosen(kinds, engine.cast())}
-        case [_, "leader-churn" | "leader-pause" | "single-failover" | "stale-leader"]:
+        case [_, "leader-churn"]:
             settings = {"hosts": ROTATING[engine]}
         case [_, "contested-elections"]:
             settings = {"hosts": ROTATING[engine], "write": None, "read": None, "run_for": 3.0}
@@ -220,15 +219,10 @@ def adapt(engine, subject):
             settings = {"faults": engine.faults | faults.key_compromise()}
         case [_, "forks"]:
             settings = {"faults": faults.twins() | faults.disk_rollbacks()}
-        case [_, "held-messages"]:
-            settings = {"faults": faults.partitions()}
         case [_, "lasting-fault"]:
             settings = {"liveness": [Available()]}
         case [_, "transaction-races"]:
             settings = {"txn": declare_operation(engine, value=transactions())}
-        case [_, "read-again" | "stop-writing" as nemesis]:
-            key = any_key if nemesis == "read-again" else ["x", "y"]
-            settings = {"write": declare_operation(engine, key=key, value=unique), "read": declare_operation(engine, key=key)}
         case _:
             return engine
     return type("Adapted", (engine,), settings)

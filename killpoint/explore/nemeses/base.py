@@ -226,8 +226,8 @@ def chance(probability: float, nemesis: NemesisLike, otherwise: NemesisLike | No
 
     Example:
         >>> from killpoint import nemeses
-        >>> chance(0.3, nemeses.leader_pause, otherwise=nemeses.poisson)
-        <nemesis leader-pause, poisson>
+        >>> chance(0.3, nemeses.leader_churn, otherwise=nemeses.poisson)
+        <nemesis leader-churn, poisson>
     """
     if not isinstance(probability, int | float) or not 0 <= probability <= 1:
         raise ScenarioError(f"chance() takes a probability from 0 to 1 first, not {probability!r}")

@@ -1,32 +1,29 @@
 """Double crashes: a first crash involves unsynced data, and a second one soon after exposes the loss.
 
-- A process is killed before it has synced a write, and restarts at once.  The write is still in the page cache, so the new process reads it
-  and may treat it as durable.  Only a power loss of the same host before the next sync exposes that.
-- A host loses power before it has synced data that it has acknowledged.  That shows when another host that still had the data crashes.
+A process is killed before it has synced a write, and restarts at once.  The write is still in the page cache, so the new process reads it
+and may treat it as durable.  Only a power loss of the same host before the next sync exposes that.
 
-Independent crashes hardly ever line up like this, so the rewrite `crash_pairs` turns every crash of a schedule into such a pair.  Any later
-write may sync the earlier data and hide the loss, so `double_crash` draws rounds of just one write, the pair, and reads.
+Independent crashes hardly ever line up like this, and any later write may sync the earlier data.  So each round has just one write, the two
+crashes, and reads.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from random import Random
 
-from ...sim.fault import AT_ONCE, draw_from_mix, vary_fault
+from ...sim.fault import AT_ONCE, draw_from_mix
 from ...sim.faults import Kill, PowerLoss
 from ...sim.schedule import UNSYNCED, Action, Boundary, Call, Inject
 from ..calibration import log_uniform
-from .base import REWRITE, built_in
+from .base import built_in
 from .context import Context
 from .rehearsed.rehearsal import sample_entry
 
-__all__ = ["CRASHES", "DoubleCrash", "can_crash_twice", "crash_pairs", "double_crash", "pair_crashes"]
+__all__ = ["CRASHES", "DoubleCrash", "can_crash_twice", "double_crash"]
 
 CRASHES = ("kill", "power-loss")
 """A scenario must allow both kinds, because the pairs depend on the difference between them."""
-
-NEEDS = "hosts that use their disks, and both kills and power losses"
 
 
 def can_crash_twice(ctx: Context) -> bool:
@@ -35,7 +32,7 @@ def can_crash_twice(ctx: Context) -> bool:
     return names.issuperset(CRASHES) and ctx.swarm.uses_disk
 
 
-@built_in(NEEDS)
+@built_in("hosts that use their disks, and both kills and power losses")
 def double_crash(ctx: Context) -> Iterator[Action] | None:
     """Kill hosts in the middle of a write, read from them, cut their power, and read again."""
     apart = Random(ctx.header.seed)  # leaves the schedule unchanged if this nemesis does not apply
@@ -44,34 +41,6 @@ def double_crash(ctx: Context) -> Iterator[Action] | None:
         return None
     ctx.unlimited()
     return ctx.repeat(DoubleCrash(ctx.hosts, ctx.calls.writes_then_reads), gap=0.3, span=log_uniform(ctx.random, 4.0, 12.0))
-
-
-@built_in(NEEDS, REWRITE)
-def crash_pairs(ctx: Context, actions: Sequence[Action]) -> Iterator[Action] | None:
-    """Turn every crash into a pair of crashes that loses unsynced data."""
-    if not {name for name, _ in ctx.kinds}.issuperset(CRASHES) or not ctx.swarm.uses_disk:
-        return None
-    return pair_crashes(actions, ctx.hosts, ctx.cast.outsiders, ctx.random)
-
-
-def pair_crashes(actions: Sequence[Action], hosts: Sequence[str], outsiders: Container[str], random: Random) -> Iterator[Action]:
-    """Yield the actions, replacing each kill and power loss of a system host with a pair of crashes."""
-    for action in actions:
-        fault = action.fault if isinstance(action, Inject) else None
-        if not isinstance(fault, Kill | PowerLoss) or fault.target in outsiders:
-            yield action
-            continue
-        host = fault.target if fault.target in hosts else random.choice(hosts)
-        keep = fault.keep if isinstance(fault, PowerLoss) else "none"
-        first = 1 + min(int(random.expovariate(1.0)), 10)
-        later = int(log_uniform(random, 3.0, 80.0))  # injection points to skip: recovery passes some, and then a client must read
-        others = [other for other in hosts if other != host]
-        if others and random.random() < 0.5:
-            yield Inject(action.at, PowerLoss(target=host, keep="none", duration=AT_ONCE), Boundary(host, UNSYNCED, first))
-            yield Inject(action.at, vary_fault(fault, target=random.choice(others)), Boundary(host, "deliver", first + later))
-        else:
-            yield Inject(action.at, Kill(target=host, duration=AT_ONCE), Boundary(host, UNSYNCED, first))
-            yield Inject(action.at, PowerLoss(target=host, keep=keep, duration=fault.duration), Boundary(host, UNSYNCED, first + later))
 
 
 class DoubleCrash:

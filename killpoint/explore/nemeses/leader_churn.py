@@ -25,31 +25,16 @@ from .base import built_in
 from .context import Context
 from .kinds import Kind, aim, cut_from_peers, with_tag
 
-__all__ = ["LeaderChurn", "leader_churn", "prefer_killpoints", "single_failover"]
-
-NEEDS = "a first role that one host holds at a time and another takes over, and a fault tagged crash"
+__all__ = ["LeaderChurn", "leader_churn", "prefer_killpoints"]
 
 
-@built_in(NEEDS)
+@built_in("a first role that one host holds at a time and another takes over, and a fault tagged crash")
 def leader_churn(ctx: Context) -> Iterator[Action] | None:
     """Depose the leader again and again, and crash other hosts during the elections."""
-    return _churn(ctx, once=False)
-
-
-@built_in(NEEDS)
-def single_failover(ctx: Context) -> Iterator[Action] | None:
-    """Depose the leader once, and crash another host during the election.
-
-    A later change of leader often repairs a host that the first one left behind.  One round also costs a fraction of many.
-    """
-    return _churn(ctx, once=True)
-
-
-def _churn(ctx: Context, *, once: bool) -> Iterator[Action] | None:
     if ctx.failover is None or not ctx.with_tag("crash"):
         return None
     rounds = LeaderChurn(
-        ctx.random, ctx.cast, ctx.failover, ctx.swarm.points, ctx.kinds, ctx.calls.writes_then_reads, ctx.place.can_retarget, once=once
+        ctx.random, ctx.cast, ctx.failover, ctx.swarm.points, ctx.kinds, ctx.calls.writes_then_reads, ctx.place.can_retarget
     )
     ctx.unlimited()  # the next leader crashes while the previous one is still down
     return ctx.repeat(rounds, gap=rounds.gap, span=rounds.gap * rounds.rounds, regular=True, write_last=True)
@@ -64,7 +49,6 @@ class LeaderChurn:
         kinds: The scenario's mix.
         volley: Draws writes and reads from a time on, with a gap between them.
         may_strike_others: Returns True if a fault's target may be replaced.
-        once: Draw a single election.
     """
 
     def __init__(
@@ -76,8 +60,6 @@ class LeaderChurn:
         kinds: Sequence[Kind],
         volley: Callable[[float, float, Random], list[Call]],
         may_strike_others: Callable[[Fault], bool],
-        *,
-        once: bool = False,
     ) -> None:
         self._cast = cast
         self._leader = cast.roles[0]
@@ -91,10 +73,8 @@ class LeaderChurn:
         self._calls = random.choice([0.0, 0.0, 0.3])
         # A schedule without calls can only use the points that an idle leader reaches.
         led = [point for point in (points if self._calls else replacement.after) if point.role == self._leader]
-        self._chained = bool(led) and (not replacement.meanwhile or (not once and random.random() < 0.5))
+        self._chained = bool(led) and (not replacement.meanwhile or random.random() < 0.5)
         self.rounds = random.randint(6, 20) if self._chained else random.randint(2, 8) if self._halt else random.randint(4, 16)
-        if once:
-            self.rounds = 1
         self.gap = self._failover * (log_uniform(random, 0.25, 1.5) if self._chained else random.uniform(2.0, 4.5))
         among = prefer_killpoints(led if self._chained else replacement.meanwhile, random)
         among = list({point.event: point for point in among}.values()) if self._chained else among

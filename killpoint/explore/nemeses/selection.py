@@ -6,7 +6,7 @@ from difflib import get_close_matches
 
 from ...sim.scenario import Scenario, ScenarioError
 from .base import BACKGROUND, MAIN, REWRITE, Nemesis, NemesisLike, any_of, as_nemesis, first_of, with_background, with_rewrites
-from .catalog import BUILT_IN
+from .catalog import BUILT_IN, REPLACEMENTS
 from .default import DEFAULT, DEFAULT_MAIN, surround
 from .installed import INSTALLED, installed_nemeses
 from .poisson import poisson
@@ -67,6 +67,8 @@ def _look_up(scenario: type[Scenario], names: str) -> list[Nemesis]:
     wanted = [name.strip().replace("_", "-") for name in names.split(",")]
     known |= installed_nemeses([name for name in wanted if name not in known])
     for name in wanted:
+        if name not in known and name in REPLACEMENTS:
+            raise ScenarioError(f"the nemesis {name!r} was removed; use {REPLACEMENTS[name]!r}, or the default search")
         if name not in known:
             names_known = [*known, *INSTALLED.names()]
             near = get_close_matches(name, names_known, n=1)

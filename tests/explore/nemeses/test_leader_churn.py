@@ -74,13 +74,3 @@ def test_many_schedules_replace_leaders_again_and_again() -> None:
     schedules = [generate(CivicTrust, 3, number) for number in range(200)]
     blows = [[a.fault for a in one.actions if isinstance(a, Inject) and a.at > 0] for one in schedules]  # without the background faults
     assert sum(len(each) > 5 and {getattr(fault, "target", None) for fault in each} == {"leader"} for each in blows) > 7
-
-
-def test_a_single_failover_disturbs_the_leader_once_and_then_only_calls() -> None:
-    single = 0
-    for number in range(20):
-        actions = generate(CivicTrust, 3, number, nemesis="single-failover").actions
-        blows = [action for action in actions if isinstance(action, Inject) and action.at > 0]
-        if len(blows) == 2 and getattr(blows[0].fault, "target", None) == "leader" and blows[1].boundary is not None:
-            single += blows[0].at == blows[1].at and isinstance(actions[-1], Call)
-    assert single > 10  # the others pause all hosts instead

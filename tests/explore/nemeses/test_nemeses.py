@@ -15,6 +15,7 @@ from killpoint.explore.campaign import search
 from killpoint.explore.campaign.coverage import make_empty_tally
 from killpoint.explore.catalog import reference_to, with_faults
 from killpoint.explore.generate import MAX_ACTIONS, check_nemesis, generate, generate_named
+from killpoint.explore.nemeses.catalog import REPLACEMENTS
 from killpoint.explore.nemeses.selection import available
 from killpoint.model.civictrust.scenario import CivicTrust
 from killpoint.sim.base.user_errors import AuthorError
@@ -39,23 +40,30 @@ def usage(scenario, count=100, **options):
 @pytest.mark.slow
 def test_every_built_in_nemesis_is_used_by_default_for_some_scenario_unless_it_is_on_request():
     used = usage(CivicTrust, 300, may_direct=False) + usage(ReplicatedRegister, 300) + usage(Store, 30) + usage(Pooled, 30)
-    on_request = {"leader-pause", "single-failover", "stale-leader", "crash-pairs"}
-    on_request |= {"pause-race", "chains", "held-messages", "stop-writing", "read-again"}
-    for_apps = {"first-start"}  # see tests/sim/processes/test_first_start.py
+    on_request = {"chains"}
     for_transactions = {"transaction-races"}  # see tests/explore/test_transactions.py
     for_others = {"forks"}  # see test_forks.py
-    assert set(used) == set(available()) - on_request - for_apps - for_transactions - for_others
+    assert set(used) == set(available()) - on_request - for_transactions - for_others
     assert {name.replace("-", "_") for name in available()} <= set(nemeses.__all__)
 
 
 @pytest.mark.nightly
 def test_a_selected_main_nemesis_draws_every_schedule_alone():
-    assert usage(CivicTrust, 20, nemesis="stale-leader") == {"stale-leader": 20}
+    assert usage(CivicTrust, 20, nemesis="chains") == {"chains": 20}
+
+
+@pytest.mark.parametrize(("name", "replacement"), REPLACEMENTS.items())
+def test_the_error_for_a_removed_nemesis_names_one_that_exists(name, replacement):
+    assert replacement in available()
+    with pytest.raises(ScenarioError, match=f"use '{replacement}'"):
+        generate_named(ReplicatedRegister, 1, 0, nemesis=name)
+    with pytest.raises(ImportError, match=f"use nemeses.{replacement.replace('-', '_')}"):
+        getattr(nemeses, name.replace("-", "_"))
 
 
 def test_selected_mains_share_the_schedules_and_backgrounds_and_rewrites_join_all():
-    used = usage(CivicTrust, 40, nemesis="leader-pause, poisson,slow_disk,bursts")
-    assert used["slow-disk"] == used["bursts"] == used["leader-pause"] + used["poisson"] == 40
+    used = usage(CivicTrust, 40, nemesis="leader-churn, poisson,slow_disk,bursts")
+    assert used["slow-disk"] == used["bursts"] == used["leader-churn"] + used["poisson"] == 40
     assert min(used.values()) >= 10
 
 
@@ -159,7 +167,7 @@ def own_registry(monkeypatch):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("nemesis", ["leader-churn", "stale-leader", "targeted", "fault-pairs"])
+@pytest.mark.parametrize("nemesis", ["leader-churn", "hand-overs", "targeted", "fault-pairs"])
 def test_a_users_fault_takes_part_through_its_tags(own_registry, nemesis):
     class Reboot(Fault, frozen=True):
         tags = frozenset({"crash"})
@@ -177,7 +185,7 @@ def test_a_users_fault_takes_part_through_its_tags(own_registry, nemesis):
     assert {each.nemeses for each in drawn} == {(nemesis,)}
     assert {type(fault) for fault in injected} == {Reboot, Blackout}
     targets = {fault.target for fault in injected if isinstance(fault, Reboot)}
-    if nemesis == "stale-leader":  # the director names the host that leads
+    if nemesis == "hand-overs":  # the director names the host that leads
         assert targets == {"n1", "n2", "n3"}
     else:
         assert "leader" in targets

@@ -1,12 +1,11 @@
-"""The `stale-leader` nemesis brings deposed leaders back while clients write, so that clients can observe a faulty failover."""
+"""The director brings deposed leaders back while clients write, so that clients can observe a faulty failover."""
 
 from functools import partial
 
 import pytest
 import trio
-from explore_scenarios import OneServer
 
-from killpoint import Scenario, faults, nemeses, operation, unique
+from killpoint import Scenario, faults, operation, unique
 from killpoint.explore.generate import generate
 from killpoint.explore.nemeses.swarm import SLOW_NETWORK
 from killpoint.explore.shrink import shrink
@@ -83,12 +82,7 @@ class LongestLogWins(Replicated):
 
 
 def rivalries(scenario, examples):
-    return (generate(scenario, 0, number, nemesis="stale-leader") for number in range(examples))
-
-
-def test_a_system_without_leaders_has_no_such_schedules():
-    before = [generate(OneServer, 1, number, nemesis=nemeses.poisson) for number in range(10)]
-    assert [generate(OneServer, 1, number, nemesis=nemeses.stale_leader) for number in range(10)] == before
+    return (generate(scenario, 0, number, nemesis="hand-overs") for number in range(examples))
 
 
 @pytest.mark.slow

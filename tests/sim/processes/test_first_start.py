@@ -41,18 +41,9 @@ def declare_server(tmp_path, process, *args):
 
 
 @pytest.mark.parametrize("process", [True, False])
-@pytest.mark.parametrize("nemesis", ["single-faults", "first-start"])
-def test_a_file_is_reached_after_others_that_are_written_alike(tmp_path, process, nemesis):
+def test_a_file_is_reached_after_others_that_are_written_alike(tmp_path, process):
     scenario = declare_server(tmp_path, process, "key", *"abcd")
-    assert any(run(generate(scenario, 1, number, nemesis=nemesis), scenario).failure for number in range(50))
-
-
-@pytest.mark.parametrize("process", [True, False])
-def test_every_main_nemesis_keeps_the_crash_of_the_first_start(tmp_path, process):
-    scenario = declare_server(tmp_path, process, "key", *"abcd")
-    for number in range(13):
-        first = generate(scenario, 1, number, nemesis="first-start").actions[0]
-        assert (first.at, first.boundary.event[:5]) == (0, "disk:"), number
+    assert any(run(generate(scenario, 1, number, nemesis="single-faults"), scenario).failure for number in range(50))
 
 
 @pytest.mark.smoke("key-True-True")

@@ -20,7 +20,7 @@ from .live_run import LiveRun
 from .phases import Director
 from .style import Style, draw_style
 
-__all__ = ["chains", "hand_overs", "play_phases", "stale_leader"]
+__all__ = ["chains", "hand_overs", "play_phases"]
 
 
 @built_in("faults and operations")
@@ -33,14 +33,6 @@ def hand_overs(ctx: Context) -> Sequence[Action] | None:
 def chains(ctx: Context) -> Sequence[Action] | None:
     """Play hand-overs in which most faults strike while the system still reacts to the one before."""
     return _direct(ctx, _draw_style(ctx)._replace(interrupt=tuning.CHAIN_CHANCE, crash=tuning.CHAIN_CHANCE, rest=0.0))
-
-
-@built_in("operations, a first role that one host holds at a time and another takes over, and a fault tagged halt or crash")
-def stale_leader(ctx: Context) -> Sequence[Action] | None:
-    """Play hand-overs in which the deposed leader keeps some clients, and returns with writes of its own."""
-    if ctx.failover is None or not ctx.with_tag("halt", "crash"):
-        return None
-    return _direct(ctx, _draw_style(ctx)._replace(exclusions=("split",), take_clients=1.0, restart=0.0, crash=0.0))
 
 
 def play_phases(ctx: Context, session: Session, operations: Mapping[str, OperationSpec], phases: int) -> None:

@@ -94,7 +94,6 @@ class Case(NamedTuple):
         is_long: Whether it has a long outage or a load, after which a system may need time to catch up.
         is_quorum_safe: Whether its run keeps to the fault budget even if that holds the fault back.
         is_early: Whether the fault comes with the first call, because the run has no time for calls before it.
-        at_start: Its injection point, counted from time 0, if that is a disk operation of an app's first start.
         deployment: The deployment that runs under steady calls.  It is the fault itself, or it starts the job that the fault hits.
         work: The estimated `EventLog.work` of its run.  It is 0 in a list that was made without the survey.
         request: The call that the fault stalls, or in a long case hits repeatedly.
@@ -113,7 +112,6 @@ class Case(NamedTuple):
     is_long: bool = False
     is_quorum_safe: bool = False
     is_early: bool = False
-    at_start: Boundary | None = None
     deployment: RollingRestart | None = None
     work: int = 0
     request: Request | None = None

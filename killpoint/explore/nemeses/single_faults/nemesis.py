@@ -10,15 +10,15 @@ from random import Random
 from typing import NamedTuple
 from weakref import WeakKeyDictionary
 
-from ....sim.faults import Kill, LookupFailure, Partition, PowerLoss
+from ....sim.faults import LookupFailure, Partition
 from ....sim.noise import LATENCY, keyed_integer
 from ....sim.record import Record, SingleFault
-from ....sim.schedule import QUORUM_SAFE, UNLIMITED, Action, Inject, Noise
+from ....sim.schedule import QUORUM_SAFE, UNLIMITED, Action, Noise
 from ....sim.session import Session, open_unjudged, run_with
 from ...calibration import Calibration
 from ...inspection.arguments import argument_drawer
-from ...inspection.cost import is_expensive, is_replicated, list_apps
-from ..base import BACKGROUND, built_in
+from ...inspection.cost import is_expensive, is_replicated
+from ..base import built_in
 from ..context import Context
 from ..long_runs.nemesis import confirm_long_run
 from ..rehearsed.rehearsal import sample_faults
@@ -27,7 +27,7 @@ from .cases import Case, Rank, defer_repeats, list_timed_cases, widen_partition
 from .player import Player, measure_unit
 from .survey import Survey
 
-__all__ = ["Listing", "estimate_case", "extend_list", "first_start", "guess_impaired", "list_cases", "make_quiet_context", "single_faults"]
+__all__ = ["Listing", "estimate_case", "extend_list", "guess_impaired", "list_cases", "make_quiet_context", "single_faults"]
 
 
 _WITHOUT_LOAD, _EARLY_CASES = -1, 12
@@ -68,20 +68,6 @@ def single_faults(ctx: Context) -> Sequence[Action] | None:
     ctx.record, ctx.header = record, record.schedule.replace(actions=())
     ctx.is_long, ctx.single_fault = case.is_long, SingleFault(case.name, shortfall)
     return record.schedule.actions
-
-
-@built_in("kills or power losses, and an app that changes files when it first starts", BACKGROUND)
-def first_start(ctx: Context) -> list[Action] | None:
-    """Crash an app at one of the disk operations before its first message."""
-    if ctx.calibrating or not list_apps(ctx.scenario):
-        return None
-    cases = [case for case in list_cases(ctx) if case.at_start is not None]
-    crashes = [Inject(0.0, case.fault, case.at_start) for case in cases if isinstance(case.fault, Kill | PowerLoss)]
-    if not crashes:
-        return None
-    if len(ctx.hosts) < 3:  # no minority can be impaired
-        ctx.unlimited()
-    return [ctx.stream("first start").choice(crashes)]
 
 
 def estimate_case(ctx: Context) -> float:

@@ -17,7 +17,7 @@ from ....sim.disk.digest import Contents
 from ....sim.fault import AT_ONCE, Fault, vary_fault
 from ....sim.faults import Kill, LookupFailure, Pause, PowerLoss
 from ....sim.machine import Machine
-from ....sim.schedule import LOOKUP, UNLIMITED, Boundary
+from ....sim.schedule import LOOKUP, UNLIMITED
 from ...crash_points.chooser import CrashChooser, DiskShape, measure_shape
 from ...crash_points.points import Point
 from ...inspection.cost import is_replicated, list_apps
@@ -217,7 +217,7 @@ class Points:
                 others += self._list_crashes(point, {kind: sample}, is_alike=is_alike, is_extra=True)
         self._add(key, point, first, group)
         last = self._make_cases(point, [fault for fault in others if fault not in first])
-        self._last.append([case._replace(rank=Rank.LAST, at_start=None) for case in last])
+        self._last.append([case._replace(rank=Rank.LAST) for case in last])
 
     def _list_crashes(self, point: Point, samples: dict[str, Fault], *, is_alike: bool, is_extra: bool = False) -> list[Fault]:
         """Return the crashes of the sampled kinds that leave a new state."""
@@ -267,8 +267,7 @@ class Points:
 
     def _make_cases(self, point: Point, faults: list[Fault]) -> list[Case]:
         allowed = filter(self._ctx.contract.allows, faults)
-        at_start = Boundary(point.host, point.event, point.ordinal) if self._is_at_start(point) else None
-        case = Case("", None, self._hit, self._player.is_loading, at_start=at_start, work=self._log.work, code=self._code)
+        case = Case("", None, self._hit, self._player.is_loading, work=self._log.work, code=self._code)
         return [
             case._replace(name=f"{_name(fault)} {_locate(point)}", fault=fault, key=(self._identity, _name(fault))) for fault in allowed
         ]

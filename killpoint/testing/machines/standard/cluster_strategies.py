@@ -15,15 +15,15 @@ from ....explore.generate import calibrate, draw_schedule
 from ....explore.inspection.arguments import draw_argument
 from ....explore.nemeses.base import Nemesis
 from ....explore.nemeses.context import Context
-from ....explore.nemeses.evidence import read_again
 from ....explore.nemeses.keys import KeyDrawer
-from ....explore.nemeses.kinds import Kind
+from ....explore.nemeses.kinds import Kind, aim
 from ....explore.nemeses.poisson import poisson
 from ....properties.history import Value
-from ....sim.fault import Fault
+from ....sim.fault import ANY, Fault, draw_from_mix
 from ....sim.scenario import OperationSpec, Scenario
+from ....sim.scenario.keys import list_read_back
 from ....sim.scenario.placeholders import fill_keys
-from ....sim.schedule import BUDGETS, Action, Boundary, Inject, Schedule
+from ....sim.schedule import BUDGETS, READ_BACK, Action, Boundary, Inject, Schedule
 from ...hypothesis_adapter.examples import draw_now
 from ...hypothesis_adapter.strategies import ForcedInteger, WeightedStrategy
 from ...schedule_strategy import KEEP
@@ -59,6 +59,10 @@ _SEED_END = 2**63
 _DIGITS = st.shared(st.binary(min_size=4, max_size=4).map(int.from_bytes))
 AFTER_READ_BACK = 0.1
 """The share of single faults that wait for the read-back, if the scenario has one."""
+_FAILOVERS = 3.0
+"""The length of such a fault, in failover times."""
+_GUESSED_FAILOVER = 0.5
+"""The seconds that stand for the failover time in a system without a leader."""
 BACKGROUND_SHARE = 0.5
 """The probability that a background nemesis takes part in one call of the rule `inject_background`."""
 
@@ -155,6 +159,18 @@ class _Built(WeightedStrategy[Any]):
         return self._function(draw, draw_boolean)
 
 
+def _draw_after_read_back(ctx: Context) -> Inject | None:
+    """Draw a fault that replaces the leader after the keys have been read back, so that they are read again from another host."""
+    kinds = ctx.with_tag("crash", "halt")
+    if not kinds or not list_read_back(ctx.scenario.mutant(ctx.header.mutant).operations()):
+        return None
+    random = ctx.stream("read again")
+    duration = max(round(_FAILOVERS * (ctx.failover_seconds or _GUESSED_FAILOVER), 1), 0.1)
+    target = random.choice(ctx.hosts) if ctx.failover is None else ctx.leader
+    fault = aim(draw_from_mix(random.choice(kinds), random, ctx.cast), target, duration, ctx.place.can_retarget)
+    return Inject(0.0, fault, Boundary(ANY, READ_BACK))
+
+
 class FaultDrawer:
     """Draws faults of these `kinds` from the nemeses.  If `holds_messages`, the director may use `Hold` for a partition."""
 
@@ -190,9 +206,7 @@ class FaultDrawer:
         ctx.swarm.span = inf  # so that a fault is sure to come
         action = next(each for each in poisson(ctx) or () if isinstance(each, Inject))
         if draw_boolean(AFTER_READ_BACK):
-            *_, last = read_again(ctx, [action]) or [action]
-            assert isinstance(last, Inject)
-            action = last
+            action = _draw_after_read_back(ctx) or action
         action = ctx.contract.fit(action) or action
         return action.fault, action.boundary
 
