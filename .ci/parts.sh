@@ -5,14 +5,14 @@
 test_folders=(sim explore model project sim-processes cli testing sim-servers pytest_plugin report properties)
 
 # Two workers take these parts in order.  The tests come after `readme`, whose tests they leave out, and the long ones come first.
-one_core_parts=(readme lowest static notebooks tests-other "${test_folders[@]/#/tests-}" search distribution manual)
+one_core_parts=(readme static notebooks search distribution manual tests-other "${test_folders[@]/#/tests-}")
 # These parts run first and alone, because a busy core makes their tests late.
 two_core_parts=(real-time)
 
 usual='not nightly'
 if [ -n "${NIGHTLY:-}" ]; then
     usual='slow or not slow'
-    one_core_parts+=(trio sanitizers mistakes arm)
+    one_core_parts+=(lowest trio sanitizers mistakes arm)
 fi
 parts=("${one_core_parts[@]}" "${two_core_parts[@]}")
 
@@ -42,7 +42,6 @@ is_among() {
     return 1
 }
 
-# Only the parts tests-* run the nightly number of random cases.  The other parts repeat those tests, so they clear NIGHTLY for pytest.
 check() {
     case $1 in
         tests-*) check_tests "${1#*-}" ;;
@@ -61,6 +60,9 @@ expect() {
     fi
 }
 
+# Runs a pytest command without the tests that the part has passed, and adds the others to its $record.
+resumed() { recorded "$@" --record="$record" --passed-in="$record"; }
+
 # Copies the files of the checkout to a new folder.
 copy_checkout() {
     mkdir "$1"
@@ -78,18 +80,20 @@ check_readme() {
     mkdir "$home"
     copy_checkout "$home/clone"
     cd "$home/clone"
-    export PATH=$scratch/tools/bin:$PATH PIP_COMPILE=0 NIGHTLY=''
+    export PATH=$scratch/tools/bin:$PATH PIP_COMPILE=0
     printf '$ %s\n' "${commands[0]}"
     expect 1 bash -c "${commands[0]}" | tee "$scratch/example.log"
     grep -q '^Linearizable(Register) fails' "$scratch/example.log"
-    PATH=$PWD/.venv/bin:$PATH pytest -k invariants --junitxml="$scratch/outcomes-readme-invariants" | tee "$scratch/invariants.log"
+    PATH=$PWD/.venv/bin:$PATH recorded pytest -k invariants --record="$scratch/readme.jsonl" | tee "$scratch/invariants.log"
     expect 1 grep '^warning \[' "$scratch/invariants.log"
     grep -q '^statehouse was skipped, because it needs the extra' "$scratch/invariants.log"
     printf '$ %s\n' "${commands[1]}"
     bash -c "${commands[1]% && *}"
-    as_ordinary_user "$home" bash -c ". .venv/bin/activate && ${commands[1]##* && } --junitxml='$home/outcomes'"
-    cp "$home/outcomes" "$scratch/outcomes-readme-quick"
-    touch "$scratch/readme.passed"
+    as_ordinary_user "$home" bash -c ". .venv/bin/activate && ${commands[1]##* && } --junitxml='$home/outcomes' --record='$home/record'"
+    cp "$home/outcomes" "$scratch/outcomes-readme"
+    cat "$home/record" >>"$scratch/readme.jsonl"
+    cp "$scratch/readme.jsonl" "$record"
+    mv "$scratch/readme.jsonl" "$scratch/passed-in-readme.jsonl"  # other parts must not read half a line
 }
 
 check_static() {
@@ -112,10 +116,7 @@ check_tests() {
     if [ "$1" = other ]; then
         options=(tests "${test_folders[@]/#/--ignore=tests/}")
     fi
-    if [ -z "${NIGHTLY:-}" ] && [ -e "$scratch/readme.passed" ]; then
-        options+=(-o 'pythonpath=. tests' -p passed_tests "--passed-in=$scratch/outcomes-readme-"{invariants,quick})
-    fi
-    recorded pytest -q --durations=5 -m "($usual) and not real_time" "${options[@]}"
+    resumed pytest -q --durations=5 -m "($usual) and not real_time" --passed-in="$scratch/passed-in-readme.jsonl" "${options[@]}"
 }
 
 check_real_time() {
@@ -123,7 +124,7 @@ check_real_time() {
     use_everything
     # Collecting all tests would take a third of this part's time.
     mapfile -t paths < <(grep -rl --include='test_*.py' real_time tests | sort)
-    real_time_tests "$usual" "${paths[@]}"
+    real_time_tests "$usual" --record="$record" --passed-in="$record" "${paths[@]}"
 }
 
 # Runs the tests that depend on trio, Hypothesis, pytest or cryptography, with the lowest allowed dependencies.
@@ -132,13 +133,9 @@ check_lowest() {
     need tools
     python3 .ci/lowest.py "$sim_extras" >"$scratch/lowest.txt"
     make_environment lowest "$scratch/tools/bin/python3" -e ".[$sim_extras]" trustme --constraint "$scratch/lowest.txt"
-    if [ -n "${NIGHTLY:-}" ]; then
-        NIGHTLY='' recorded "$pytest" -q -m 'medium or not slow' tests/sim --ignore=tests/sim/{processes,servers} tests/testing tests/pytest_plugin
-    else
-        recorded "$pytest" -q -m 'not slow' tests/sim/{trio_engine,interpose,kernel,test_sim_codec.py,test_http_client.py} tests/testing tests/pytest_plugin
-    fi
+    resumed "$pytest" -q -m '(medium and not nightly) or not slow' tests/sim --ignore=tests/sim/{processes,servers} tests/testing tests/pytest_plugin
     # The fingerprints of Statehouse differ with its own oldest dependencies.
-    recorded "$pytest" -q -m "$usual" tests/fingerprints tests/testing/test_hypothesis_adapter.py tests/explore/test_request_hooks.py -k 'not statehouse'
+    resumed "$pytest" -q tests/fingerprints tests/testing/test_hypothesis_adapter.py tests/explore/test_request_hooks.py -k 'not statehouse'
 }
 
 # Runs trio's own tests in hosts.
@@ -164,7 +161,7 @@ check_mistakes() {
 check_sanitizers() {
     use_everything
     KILLPOINT_CFLAGS='-Wall -Wextra -Werror -fsanitize=undefined,bounds-strict -fsanitize-undefined-trap-on-error -fstack-protector-all' \
-        recorded pytest -q -m "($usual) and not real_time" tests/sim/processes/test_process_{trees,sockets,files,guards,descriptors,ipc}.py \
+        resumed pytest -q -m 'not real_time' tests/sim/processes/test_process_{trees,sockets,files,guards,descriptors,ipc}.py \
         tests/sim/processes/test_{go_programs,trapped_calls}.py tests/sim/conformance/test_process_conformance.py tests/sim/servers/test_redis_host.py
 }
 

@@ -18,10 +18,15 @@ import cpu_times
 import extras
 import late_rewriting
 import pytest
+import records
 
 if TYPE_CHECKING:
     from xdist.remote import Producer
     from xdist.scheduler import WorkStealingScheduling
+
+
+def pytest_addoption(pluginmanager: pytest.PytestPluginManager) -> None:
+    pluginmanager.register(records)
 
 
 def pytest_configure(config: pytest.Config) -> None:

@@ -14,6 +14,7 @@ PARTS = """
 install_broken() { false; echo "went on"; }
 check() {
     echo "ran $1"
+    echo x >>"$record"
     if [ "$1" = "$BROKEN" ]; then
         need broken
         echo "went on"
@@ -65,6 +66,15 @@ def test_only_the_failed_parts_are_repeated_until_none_is_left(run):
     assert list_runs(run("--failed")) == ["manual"]
 
 
+def test_a_part_keeps_the_record_of_its_tests_only_when_it_is_resumed(run, tmp_path):
+    record = tmp_path / ".git/ci/static.jsonl"
+    run(broken="static")
+    run("--failed", broken="static")
+    assert record.read_text() == "x\nx\n"
+    run("static")
+    assert record.read_text() == "x\n"
+
+
 def test_a_part_that_has_not_run_counts_as_failed(run):
     run("manual")
     assert list_runs(run("--failed")) == sorted(set(run("--list").stdout.split()) - {"manual"})
@@ -82,9 +92,9 @@ def test_the_groups_together_have_every_part_once(run, nightly):
     assert list_runs(run(*groups, NIGHTLY=nightly)) == sorted(run("--list", NIGHTLY=nightly).stdout.split())
 
 
-def test_the_night_adds_the_tests_of_trio_the_sanitizers_and_the_mistakes(run):
+def test_the_night_adds_the_costly_parts(run):
     added = set(run("--list", NIGHTLY="1").stdout.split()) - set(run("--list").stdout.split())
-    assert {"trio", "sanitizers", "mistakes"} <= added
+    assert {"lowest", "trio", "sanitizers", "mistakes"} <= added
 
 
 def test_the_ordinary_user_is_not_root_and_can_write_at_home():

@@ -23,7 +23,14 @@ def test_fault(fault):
 def write_suite(folder, *ids):
     """Create a suite with this project's settings and one slow test, which fails for `partition`."""
     (folder / "tests").mkdir()
-    for name in ("pyproject.toml", "tests/conftest.py", "tests/cpu_times.py", "tests/extras.py", "tests/late_rewriting.py"):
+    for name in (
+        "pyproject.toml",
+        "tests/conftest.py",
+        "tests/cpu_times.py",
+        "tests/extras.py",
+        "tests/late_rewriting.py",
+        "tests/records.py",
+    ):
         shutil.copy(ROOT / name, folder / name)
     (folder / "tests" / "test_faults.py").write_text(SOURCE.format(ids=ids), encoding="utf-8")
 

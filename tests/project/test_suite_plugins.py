@@ -6,6 +6,7 @@ import sys
 
 import extras
 import pytest
+import records
 from project_files import ROOT
 
 
@@ -40,11 +41,33 @@ class TestSome:
 """
 
 
+def run_recorded(folder, source):
+    """Run a module as CI does, and return pytest's exit code, the results in the record, and the number of its lines."""
+    (folder / "test_some.py").write_text(source)
+    environment = os.environ | {"PYTHONPATH": str(ROOT / "tests"), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+    command = [sys.executable, "-B", "-m", "pytest", "-p", "records", "--record=record", "--passed-in=record"]
+    code = subprocess.run(command, cwd=folder, env=environment, capture_output=True, check=False).returncode
+    results = {test.partition("::")[2]: entry["result"] for test, entry in records.read_records([folder / "record"]).items()}
+    return code, results, len((folder / "record").read_text().splitlines())
+
+
 @pytest.mark.medium
 def test_only_the_tests_that_passed_earlier_are_left_out(tmp_path):
-    (tmp_path / "test_some.py").write_text(EARLIER_TESTS)
-    environment = os.environ | {"PYTHONPATH": str(ROOT / "tests"), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
-    for option in ("--junitxml=first.xml", "--passed-in=first.xml"):
-        command = [sys.executable, "-m", "pytest", "-p", "passed_tests", option]
-        output = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True, check=False).stdout
-    assert "1 failed, 1 skipped, 1 deselected" in output
+    names = ["TestSome::test_it[a/b.py::c]", "TestSome::test_it[a.b.c]", "TestSome::test_it_with_an_extra"]
+    results = dict(zip(names, ["passed", "failed", "skipped"], strict=True))
+    assert run_recorded(tmp_path, EARLIER_TESTS) == (1, results, 3)
+    assert run_recorded(tmp_path, EARLIER_TESTS) == (1, results, 5)
+
+
+@pytest.mark.medium
+def test_a_killed_session_resumes_at_the_test_that_was_running(tmp_path):
+    source = "import os\ndef test_first(): pass\ndef test_second(): {}\n"
+    assert run_recorded(tmp_path, source.format("os._exit(9)")) == (9, {"test_first": "passed"}, 1)
+    for _ in range(2):  # the second session has nothing left to run
+        assert run_recorded(tmp_path, source.format("pass")) == (0, {"test_first": "passed", "test_second": "passed"}, 2)
+
+
+@pytest.mark.medium
+def test_a_failed_teardown_is_recorded_as_a_failure(tmp_path):
+    source = "import pytest\n@pytest.fixture\ndef broken():\n    yield\n    1 / 0\ndef test_it(broken): pass\n"
+    assert run_recorded(tmp_path, source) == (1, {"test_it": "failed"}, 1)
