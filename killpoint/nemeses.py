@@ -79,7 +79,7 @@ __all__ = [
 if not TYPE_CHECKING:  # with this function, type checkers would accept any misspelt name
 
     def __getattr__(name: str) -> object:
-        """Name the replacement of a removed nemesis.  `from ... import` would drop the text of an `AttributeError`."""
+        """Name the replacement of a removed nemesis."""
         if replacement := REPLACEMENTS.get(name.replace("_", "-")):
-            raise ImportError(f"nemeses.{name} was removed; use nemeses.{replacement.replace('-', '_')}, or nemeses.DEFAULT")
+            raise AttributeError(f"nemeses.{name} was removed; use nemeses.{replacement.replace('-', '_')}, or nemeses.DEFAULT")
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

@@ -133,13 +133,13 @@ class ShortRun(msgspec.Struct, frozen=True):
     """An entry in a search's list of short runs.
 
     Attributes:
-        place: Its position in the list.
+        place: Its position in the list, or None if it was not played in full or comes after the list.
         listed: The length of the list.
         reacted: The hosts to whose outage the system has reacted in this run.
         hosts: The number of hosts that the list takes out.
     """
 
-    place: int
+    place: int | None
     listed: int
     reacted: tuple[str, ...]
     hosts: int

@@ -57,7 +57,7 @@ def test_the_error_for_a_removed_nemesis_names_one_that_exists(name, replacement
     assert replacement in available()
     with pytest.raises(ScenarioError, match=f"use '{replacement}'"):
         generate_named(ReplicatedRegister, 1, 0, nemesis=name)
-    with pytest.raises(ImportError, match=f"use nemeses.{replacement.replace('-', '_')}"):
+    with pytest.raises(AttributeError, match=f"use nemeses.{replacement.replace('-', '_')}"):
         getattr(nemeses, name.replace("-", "_"))
 
 

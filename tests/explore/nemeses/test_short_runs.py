@@ -6,13 +6,14 @@ from random import Random
 import pytest
 import trio
 
-from killpoint import Call, Inject, Scenario, Unknown, faults, operation, unique
+from killpoint import Call, Inject, KeyTheft, Scenario, Unknown, faults, operation, unique
 from killpoint.explore.campaign import search
 from killpoint.explore.generate import _make_context, calibrate, find_turn, generate_named
+from killpoint.explore.inspection.reactions import REVOCATION
 from killpoint.explore.nemeses.shares import Turn, put_ahead
-from killpoint.explore.nemeses.short_runs.order import _cover
-from killpoint.explore.nemeses.short_runs.plans import PlanDrawer
-from killpoint.properties import Linearizable
+from killpoint.explore.nemeses.short_runs.order import _cover, list_plans
+from killpoint.explore.nemeses.short_runs.plans import Length, PlanDrawer
+from killpoint.properties import Linearizable, RevocationEnforced
 from killpoint.report.campaigns.stats import Tally
 from killpoint.sim.session import run
 
@@ -186,6 +187,55 @@ def test_the_list_has_each_choice_before_it_has_all_pairs_and_no_plan_without_a_
         pairs.update(combinations(choices, 2))
     assert gains == sorted(gains, reverse=True)
     assert pairs == {pair for plan in candidates for pair in combinations(plan.list_choices(drawer.leading), 2)}
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_the_list_has_a_long_outage_of_each_part_in_which_no_write_hides_a_loss(seed):
+    drawer = PlanDrawer(_make_context(calibrate(Service), 1, 0, None, None, None), calibrate(Service).reactions)
+    silent = [plan.first for plan in list_plans(drawer, Random(seed)) if not (plan.early or plan.late or plan.idle_writes)]
+    assert {outage.host for outage in silent if outage.length is not Length.SHORT} >= set(drawer.leading)
+
+
+async def forget_revocations(host):
+    revoked = False
+    while True:
+        message = await host.receive()
+        revoked |= message.body == "revoke"
+        message.reply(not revoked)
+
+
+class Forgetful(KeyTheft):
+    hosts = {"api": forget_revocations}  # noqa: RUF012  # read only
+    tolerates = 1
+    faults = faults.key_compromise() | faults.kills()
+    properties = (RevocationEnforced(),)
+    round_gap = 1.0
+
+    @operation()
+    async def check(self, client):
+        await client.request("api", "check", timeout=1.0)
+
+    async def steal(self, host, name):
+        return name, name
+
+    async def present(self, host, verifier, key, secret, claim):
+        return await host.request(verifier, "check", timeout=1.0)
+
+    async def revoke(self, host, revoker, key):
+        await host.request(revoker, "revoke", timeout=1.0)
+
+
+def test_an_outage_waits_for_the_revocation_of_a_thief_who_sleeps_between_rounds():
+    assert dict(calibrate(Forgetful).reactions.calls)[REVOCATION].seconds >= Forgetful.round_gap
+    assert search(Forgetful, seed=1, examples=20, nemesis="short-runs").failure.name.startswith("RevocationEnforced")
+
+
+def test_a_run_that_run_for_has_ended_does_not_count_as_tried():
+    tally = Tally()
+    brief = type("Brief", (Service,), {"run_for": 0.05})
+    search(brief, seed=1, examples=5, nemesis="short-runs", each=lambda _number, record: tally.add(record))
+    assert tally.short_runs.tried == []
+    assert "short runs: 0 of" in tally.describe_lists()
 
 
 def test_a_slow_service_gets_three_short_runs_after_each_other_schedule():

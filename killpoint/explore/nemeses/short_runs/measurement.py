@@ -172,7 +172,8 @@ class _Watcher(Caller):
 
     def watch_theft(self, idle: frozenset[int]) -> tuple[Effect, Effect]:
         """Return the effects of a theft and of its revocation."""
-        pause = self.period + getattr(self._ctx.scenario, "round_gap", 0.0)
+        round_gap = getattr(self._ctx.scenario, "round_gap", 0.0)
+        pause = self.period + round_gap
         self._begin(idle)
         self.steal(Random(SEED))
         self._await_quiet(pause, 2 * _PERIOD_WORK)
@@ -180,7 +181,8 @@ class _Watcher(Caller):
         self._begin(self._counter.seen)
         self.revoke()
         self._await_quiet(pause, 2 * _PERIOD_WORK)
-        return theft, self._collect()
+        revocation = self._collect()
+        return theft, Effect(revocation.points, revocation.seconds + round_gap)  # in another run, the thief may just have begun to sleep
 
     def list_parts(self) -> list[Reaction]:
         """Group the hosts that have the same program and have run the same code.  The busiest groups come first."""

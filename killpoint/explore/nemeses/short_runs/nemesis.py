@@ -49,19 +49,18 @@ def short_runs(ctx: Context) -> Sequence[Action] | None:
         plan = drawer.draw(ctx.random, ctx.random.choice(drawer.hosts))
     is_together = plan.overlaps or plan.restart == ALL
     inner = make_opening_context(ctx, ctx.header.seed if lap else SEED, ctx.earlier, impaired=len(ctx.hosts) if is_together else 1)
-    reacted: dict[str, None] = {}
 
     def play(session: Session) -> None:
         player = PlanPlayer(inner, session, reactions, ctx._kp_start_cutoff())
         with player.rehearsal.observe():
             player.play(plan, ctx.header.seed)
+        tried = place if player.has_played_all and not lap else None
         session.end_faults_at(round(session.now + LATENCY, 4))
-        reacted.update(player.reacted)
+        ctx.short_run = ShortRun(tried, len(plans), tuple(player.reacted), hosts)
 
     record = confirm_long_run(run_with(play, inner.header, ctx.scenario, sample_faults(ctx), ctx.options), ctx.scenario)
     ctx.record, ctx.header = record, record.schedule.replace(actions=())
     ctx.is_long = plan.first.length is Length.TIMERS
-    ctx.short_run = ShortRun(place, len(plans), tuple(reacted), hosts)
     return record.schedule.actions
 
 

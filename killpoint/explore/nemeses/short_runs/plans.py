@@ -72,6 +72,8 @@ class Plan(NamedTuple):
         choices["end"] = second and (second.host in leading and second.host, second.point is not None, self.overlaps)
         choices["second"] = second and (second.kind, second.length)
         choices |= {"idle writes": self.idle_writes, "at once": self.at_once, "restart": (bool(self.restart), self.restart == ALL)}
+        # A write can hide a loss, so an outage without any is a choice too.
+        choices["writes"] = first.length is not Length.SHORT and (bool(self.early), bool(self.late) or self.idle_writes)
         phases = {"before": self.before, "early": self.early, "late": self.late}
         return [*choices.items(), *((phase, name) for phase, names in phases.items() for name in sorted(set(names)))]
 
@@ -118,10 +120,12 @@ class PlanDrawer:
         return Plan(before, trigger, first, early, late, idle_writes, second, overlaps, at_once, self._draw_restart(random, host))
 
     def _draw_calls(self, random: Random, chance: float) -> list[str]:
-        """Draw writes, each with this chance.  The main one is usually among them, because most faults do harm only to a write."""
+        """Draw no write, or each with this chance.  The main one is usually among them, because most faults do harm only to a write."""
+        if random.random() < 0.15:
+            return []
         others = [spec.name for spec in self._writes if spec.name != self._main and random.random() < chance]
         names = random.sample(others, min(len(others), _MOST_WRITES))
-        if random.random() < 0.75:
+        if random.random() < 0.85:
             names.insert(random.choice([0, random.randint(0, len(names))]), self._main)
         return names
 

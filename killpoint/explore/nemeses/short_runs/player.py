@@ -60,6 +60,7 @@ class PlanPlayer(Caller):
         self._seen = set(reactions.known)
         self._lasting: list[_Begun] = []
         self._armed: tuple[Outage, PointCounter] | None = None
+        self._first: int | None = None
         self._pending: list[Attempt] = []
         self.rehearsal.aim(self._visit)
 
@@ -72,6 +73,7 @@ class PlanPlayer(Caller):
             self._wait(self._extend(self._reactions.theft))
         self._call_in_turn(plan.before, self.rehearsal.timeout)
         self._begin_first(plan)
+        self._first = self._lasting[0].number
         last, second = plan.first, plan.second
         if plan.overlaps and second is not None:
             self._play_outage(plan, plan.first, second)
@@ -84,6 +86,11 @@ class PlanPlayer(Caller):
         self._armed = None
         self._end_outages()
         self._call_after(plan, last.host)
+
+    @property
+    def has_played_all(self) -> bool:
+        """True if the first outage has struck, and no limit has ended the run before its last step."""
+        return not self.run.is_over and any(strike.struck and strike.action == self._first for strike in self.run.session.strikes)
 
     # -- outages ----------------------------------------------------------------------------------
 
