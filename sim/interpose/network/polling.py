@@ -11,6 +11,7 @@ import select
 import selectors
 from collections.abc import Callable, Iterable
 from errno import EBADF, EEXIST, EINVAL, ENOENT, EPERM
+from math import inf
 from operator import index
 from typing import TYPE_CHECKING, Any, Self
 
@@ -49,12 +50,12 @@ def descriptor_of(file: Any) -> int:
     return check_int(number)
 
 
-def _check_poll_timeout(machine: Machine, timeout: Any, unit: float) -> float | None:
+def _check_poll_timeout(machine: Machine, timeout: Any, unit: float, most_milliseconds: float = inf) -> float | None:
     """Return the timeout of `poll` in seconds.  None and negative values mean no limit."""
     if timeout is None:
         return None
     seconds = check_seconds(timeout, unit)
-    if abs(seconds) * 1000 > INT_MAX:
+    if abs(seconds) * 1000 > most_milliseconds:
         raise OverflowError("timeout is too large")
     if 0 < seconds < _MILLISECOND and machine.world.config.exact_timers:  # the saved schedules of other scenarios lack this rounding
         return _MILLISECOND
@@ -313,7 +314,7 @@ class Epoll:
         self._check_open()
         if maxevents != -1 and check_int(maxevents) < 1:
             raise ValueError(f"maxevents must be greater than 0, got {maxevents}")
-        return _check_poll_timeout(self._machine, timeout, 1.0)
+        return _check_poll_timeout(self._machine, timeout, 1.0, INT_MAX)
 
     def poll(self, timeout: float | None = None, maxevents: int = -1) -> list[tuple[int, int]]:
         """Return the ready (descriptor, events) pairs.  `timeout` is in seconds."""

@@ -202,12 +202,20 @@ def timeout_arguments():
         for call in (sock.settimeout, socket.setdefaulttimeout, partial(select.select, [], [], [])):
             for seconds in (-0.001, float("nan"), float("inf"), "1"):
                 yield attempt(call, seconds)
-        for call in (select.poll().poll, epoll.poll):
-            for seconds in (2**31, float("nan"), "1"):
+        for call, too_long in ((select.poll().poll, 2**62), (epoll.poll, 2**31)):
+            for seconds in (too_long, float("nan"), "1"):
                 yield attempt(call, seconds)
         sock.settimeout(2)
         yield sock.gettimeout()
     yield attempt(sock.settimeout, 1)
+
+
+@gives(1)
+def poll_takes_a_timeout_beyond_an_int():
+    with connection() as (client, _):
+        poll = select.poll()
+        poll.register(client, select.POLLOUT)
+        yield len(poll.poll(2**31))
 
 
 @gives("TypeError", "TypeError", "ValueError", b"", "ValueError", "TypeError", "EINVAL", "TypeError", "gaierror", "EPROTONOSUPPORT")
