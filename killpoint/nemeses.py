@@ -28,13 +28,12 @@ from .explore.nemeses.lasting_fault import lasting_fault
 from .explore.nemeses.late_messages import late_messages
 from .explore.nemeses.leader_churn import leader_churn
 from .explore.nemeses.long_runs.nemesis import long_runs
-from .explore.nemeses.poisson import poisson, targeted
+from .explore.nemeses.poisson import poisson
 from .explore.nemeses.quorum_contention import partial_broadcasts, quorum_contention
 from .explore.nemeses.rehearsed.nemesis import late_writes, overlaps, recovery_faults, unsynced_writes
 from .explore.nemeses.short_runs.nemesis import short_runs
 from .explore.nemeses.single_faults.nemesis import single_faults
 from .explore.nemeses.slow_disk import slow_disk
-from .explore.nemeses.spared_host import spared_host
 from .explore.nemeses.transaction_races import transaction_races
 
 __all__ = [
@@ -67,8 +66,6 @@ __all__ = [
     "short_runs",
     "single_faults",
     "slow_disk",
-    "spared_host",
-    "targeted",
     "transaction_races",
     "unsynced_writes",
     "when",

@@ -50,7 +50,7 @@ def run_one(nemesis):
     return records[0]
 
 
-@pytest.mark.parametrize("nemesis", ["poisson", "targeted", "recovery-faults"])
+@pytest.mark.parametrize("nemesis", ["poisson", "fault-pairs", "recovery-faults"])
 def test_only_a_schedule_over_the_limit_is_cut(monkeypatch, nemesis):
     whole = run_one(nemesis)
     assert whole.digest == run(generate_named(Store, 1, 7, nemesis=nemesis).schedule, Store).digest

@@ -19,6 +19,8 @@ REPLACEMENTS = {
     "pause-race": "quorum-contention",
     "read-again": "hand-overs",
     "single-failover": "short-runs",
+    "spared-host": "single-faults",
     "stale-leader": "hand-overs",
     "stop-writing": "short-runs",
+    "targeted": "fault-pairs",
 }

@@ -25,7 +25,7 @@ from .late_messages import late_messages
 from .leader_churn import leader_churn
 from .long_runs.nemesis import can_run_long, estimate_long_run, long_runs
 from .long_runs.plans import FIRST_PLANS
-from .poisson import poisson, targeted
+from .poisson import poisson
 from .quorum_contention import can_contend, partial_broadcasts, quorum_contention
 from .rehearsed.holds import can_hold_back
 from .rehearsed.nemesis import estimate_overlaps, late_writes, overlaps, recovery_faults, unsynced_writes
@@ -38,7 +38,6 @@ from .short_runs.outages import has_outages
 from .single_faults.cases import list_timed_cases
 from .single_faults.nemesis import estimate_case, list_cases, single_faults
 from .slow_disk import slow_disk
-from .spared_host import has_independent_faults, spared_host
 from .transaction_races import transaction_races
 
 __all__ = [
@@ -99,7 +98,6 @@ SHARES = (
     Share(fault_pairs, 12, cost=lambda _: 1.5),
     Share(recovery_faults, 4, lambda ctx: ctx.has_calls and can_crash(ctx)),
     Share(late_writes, 2, lambda ctx: ctx.has_calls and can_hold_back(ctx)),
-    Share(targeted, 5, cost=lambda _: 0.5),
     Share(leader_churn, 10, cost=lambda _: 0.5),
     Share(contested_elections, 5, _can_contest_with_calls, _measure(contested_elections)),
     Share(bridge_restart, 3, lambda ctx: not is_protocol(ctx.scenario) and can_bridge(ctx)),
@@ -128,14 +126,12 @@ ADDITIONS = {
     "straggle": Share(late_messages, 1 / 6, lambda ctx: ctx.adds_faults),
     "partial": Share(partial_broadcasts, 1 / 6, lambda ctx: ctx.adds_faults),
     "burst": Share(bursts, 1 / 8),
-    "spared-host": Share(spared_host, 1 / 5, has_independent_faults),
 }
 """The backgrounds and rewrites, with the fractions of the schedules that they join.  The keys are hashed, and must not change."""
 
 UNALLOTTED = (
     when(lambda ctx: ctx.random.random() < (0.25 if ctx.scenario.killpoints else 0.5), fault_pairs),
     when(lambda ctx: not ctx.calibrating, chance(0.45, leader_churn)),
-    when(lambda ctx: ctx.swarm.points, chance(0.8, targeted)),
     poisson,
 )
 """The nemeses of a schedule without a turn: a calibration run, a restart of the shrinker, or a schedule that its nemesis has declined."""
@@ -258,6 +254,5 @@ DEFAULT = first_of(
         add_backgrounds(_TIMED),
         # `step_time` interleaves the file operations of process hosts, which matters only if their calls overlap.
         when(lambda ctx: ctx.header.noise.step_time and ctx.swarm.uses_disk, bursts, otherwise=_add_sometimes("burst")),
-        _add_sometimes("spared-host"),
     ),
 )

@@ -49,8 +49,6 @@ class Swarm:
         """The time of the first action.  Most schedules let the system start up first."""
         self._find_points = find_points
         self._at_unsynced = random.choice([0.0, 0.5, 1.0])
-        self.role: str | None = None
-        """If set, all faults target the host with this role."""
 
     def scale_times(self, factor: float) -> None:
         """Multiply all times and durations, for a system whose timeouts are unusually long or short."""

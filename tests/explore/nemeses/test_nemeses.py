@@ -167,7 +167,7 @@ def own_registry(monkeypatch):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("nemesis", ["leader-churn", "hand-overs", "targeted", "fault-pairs"])
+@pytest.mark.parametrize("nemesis", ["leader-churn", "hand-overs", "fault-pairs"])
 def test_a_users_fault_takes_part_through_its_tags(own_registry, nemesis):
     class Reboot(Fault, frozen=True):
         tags = frozenset({"crash"})
@@ -214,10 +214,10 @@ def test_the_command_line_selects_lists_and_counts_nemeses(tmp_path, capsys):
 @pytest.mark.slow
 def test_a_results_file_belongs_to_one_selection_of_nemeses(tmp_path, capsys):
     explore = ["explore", reference_to(OneServer), "--examples", "2", "--results", str(tmp_path / "r.db"), "--out", str(tmp_path)]
-    assert main([*explore, "--nemesis", "targeted"]) == 0
-    assert "targeted 2" in capsys.readouterr().out
+    assert main([*explore, "--nemesis", "poisson"]) == 0
+    assert "poisson 2" in capsys.readouterr().out
     assert main(explore) == 3
-    assert "has results with the nemesis targeted, not None" in capsys.readouterr().err
+    assert "has results with the nemesis poisson, not None" in capsys.readouterr().err
 
 
 @pytest.mark.medium

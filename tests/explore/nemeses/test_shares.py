@@ -140,18 +140,6 @@ def test_a_service_with_a_long_list_gets_noise_and_combined_faults_within_20_sch
     assert any(len(list_injections(schedule)) > 1 for schedule in schedules)
 
 
-@pytest.mark.parametrize("main", ["targeted", "fault-pairs"])
-def test_sparing_a_host_moves_no_aimed_fault(main):
-    kept = 0
-    for number in range(20):
-        before = list_injections(generate_named(Service, 0, number, nemesis=main).schedule)
-        after = list_injections(generate_named(Service, 0, number, nemesis=f"{main},spared-host").schedule)
-        aimed = [action for action in after if action.boundary is not None or main == "fault-pairs"]
-        assert all(action in before for action in aimed)
-        kept += len(aimed)
-    assert kept
-
-
 def test_no_seed_loses_a_nemesis_because_the_mix_also_crashes_an_outsider():
     async def store(host):
         await host.disk.append("log", b"started")

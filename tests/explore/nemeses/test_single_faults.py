@@ -197,15 +197,6 @@ def test_a_lease_expires_between_two_requests_of_one_call():
     assert last.single_fault.name.startswith("pause a for 120 s at send")
 
 
-def test_a_spared_host_is_never_restarted():
-    scenario = make_store("a", "b", faults=faults.kills() | faults.outages())
-    records = explore(scenario, 8, nemesis="poisson,spared-host")
-    assert {frozenset(host for strike in record.strikes for host in strike.hosts) for record in records} - {frozenset()} == {
-        frozenset("a"),
-        frozenset("b"),
-    }
-
-
 def test_a_declared_kill_point_comes_before_rarer_points():
     async def serve(host):
         for word in ("one", "two", "three", *["many"] * 100):
