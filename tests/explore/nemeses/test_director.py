@@ -175,7 +175,7 @@ def test_thefts_are_noticed_between_hand_overs():
 @pytest.mark.slow
 @pytest.mark.parametrize(("scenario", "mutant"), [(Paxos, "unsynced-promise"), (Leaderless, "torn-tail-kept")])
 def test_the_default_search_finds_a_deep_bug_whose_schedule_passes_without_it(scenario, mutant):
-    record = search(scenario, seed=1, examples=100, mutant=mutant)
+    record = search(scenario, seed=1, examples=1000, mutant=mutant)  # the limit of a default search
     assert record.nemeses[0] == "hand-overs"
     assert run(record.schedule, scenario).digest == record.digest
     assert run(record.schedule.replace(mutant=None), scenario).failure is None

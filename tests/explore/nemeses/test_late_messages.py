@@ -19,25 +19,30 @@ from killpoint.sim.faults import Duplicate, Reorder
 from killpoint.sim.schedule import Inject
 
 
-def late_faults(scenario):
+def draw_schedules(scenario):
+    """Return those of the first schedules that can have a background.  The lists have none, and `overlaps` reorders messages by itself."""
     drawn = [generate_named(scenario, 3, number) for number in range(120)]
-    schedules = [each.schedule for each in drawn if "overlaps" not in each.nemeses]  # it reorders messages by itself
+    return [each.schedule for each in drawn if each.nemeses[0] not in ("overlaps", "short-runs", "single-faults")]
+
+
+def late_faults(schedules):
     injected = [action.fault for schedule in schedules for action in schedule.actions if isinstance(action, Inject)]
     return [fault for fault in injected if isinstance(fault, Duplicate | Reorder)]
 
 
 @pytest.mark.nightly
 def test_a_share_of_the_schedules_has_late_messages_or_late_copies():
-    found = late_faults(OneServer)
-    assert 120 * find_share("late-messages").share / 2 < len(found) < 120 * find_share("late-messages").share * 2
+    schedules = draw_schedules(OneServer)
+    found, expected = late_faults(schedules), len(schedules) * find_share("late-messages").share
+    assert expected / 2 < len(found) < expected * 2
     assert {type(fault) for fault in found} == {Duplicate, Reorder}
     assert all(LEAST <= fault.seconds <= MOST for fault in found)
 
 
 @pytest.mark.nightly
 def test_no_message_is_late_if_other_faults_or_none_were_chosen():
-    assert late_faults(with_faults(OneServer, "kill")) == []
-    assert late_faults(type("Undisturbed", (OneServer,), {"faults": faults.FaultMix()})) == []
+    assert late_faults(draw_schedules(with_faults(OneServer, "kill"))) == []
+    assert late_faults(draw_schedules(type("Undisturbed", (OneServer,), {"faults": faults.FaultMix()}))) == []
 
 
 def test_a_short_recovery_phase_limits_the_delay():

@@ -121,7 +121,7 @@ def test_the_measured_work_follows_the_shares():
         generated = generate_named(Service, 1, number)
         works[generated.nemeses[0]] += measure_work(generated.schedule)
     assert 0.1 < works["overlaps"] / works.total() < 0.3
-    del works["overlaps"]  # its share is a fraction
+    del works["overlaps"], works["short-runs"]  # their shares are fractions
     del works["single-faults"]  # the list ends on the way
     shares = {name: max(row.share for row in SHARES if row.nemesis.name == name) for name in works}
     ratios = {name: works[name] / works.total() / (shares[name] / sum(shares.values())) for name in works}

@@ -72,12 +72,11 @@ def test_the_default_search_finds_the_bug(program, scenario, failure, tmp_path):
     ("program", "scenario"),
     [
         ("mosquitto", "mosquitto_consumer.py:PersistentSession"),
-        ("mariadb", "mariadb_lost_update.py:LockedDeposits"),
         ("zookeeper", "zookeeper_lock.py:FencedTickets"),
-        ("etcd", "etcd_register.py:NormalReads"),
     ],
 )
 def test_the_correction_passes(program, scenario, tmp_path):
+    """The last test of this module explores the corrections for MariaDB and etcd."""
     require(program)
     done = explore(tmp_path, program, scenario)
     assert done.returncode == 0, done.stdout
