@@ -1,6 +1,6 @@
 """Check that the servers of docs/reference/programs.md survive kills, and that their runs have equal digests in two processes.
 
-    python -m benchmarks.servers.programs [--schedules 20] [CASE ...]
+    python -m benchmarks.servers.programs [--schedules 20] [--seeds 20] [CASE ...]
 
 MariaDB and etcd must also pass power losses, and fail them without their syncs.
 The exit status is 1 after an unexpected result, or else 2 if a program or its client library is missing.
@@ -67,12 +67,12 @@ def is_installed(program: str) -> bool:
     return all(found)
 
 
-def list_checks(program: str, schedules: int) -> list[Check]:
+def list_checks(program: str, schedules: int, seeds: int) -> list[Check]:
     """Return the checks of one program."""
     explore = ["explore", "--jobs=1", f"--examples={schedules}"]
     checks = [
         Check("survives kills", [*explore, *PROGRAMS[program]]),
-        Check("has equal digests", ["determinism", f"--seeds={schedules}", *PROGRAMS[program]]),
+        Check("has equal digests", ["determinism", f"--seeds={seeds}", *PROGRAMS[program]]),
     ]
     if program == "mariadb":
         explore.append("--faults=power-loss")
@@ -101,12 +101,13 @@ def main() -> int:
     """Print one line for each check, and return the exit status."""
     parser = Parser(__doc__)
     parser.add_cases(PROGRAMS)
-    parser.add_argument("--schedules", type=int, default=20, help="schedules for each check (default 20)")
+    parser.add_argument("--schedules", type=int, default=20, help="schedules for each search (default 20)")
+    parser.add_argument("--seeds", type=int, default=20, help="schedules whose digests are compared (default 20)")
     options = parser.parse_args()
     installed = list(filter(is_installed, options.cases))
     status = VALID if installed == options.cases else INCOMPLETE
     for program in installed:
-        for check in list_checks(program, options.schedules):
+        for check in list_checks(program, options.schedules, options.seeds):
             start = time.monotonic()
             held = run_check(check)
             print(f"{program:10} {check.claim:23} {'yes' if held else 'NO':3} {time.monotonic() - start:4.0f} s", flush=True)

@@ -35,8 +35,12 @@ def test_a_share_of_the_schedules_has_late_messages_or_late_copies():
     schedules = draw_schedules(OneServer)
     found, expected = late_faults(schedules), len(schedules) * find_share("late-messages").share
     assert expected / 2 < len(found) < expected * 2
-    assert {type(fault) for fault in found} == {Duplicate, Reorder}
     assert all(LEAST <= fault.seconds <= MOST for fault in found)
+
+
+def test_both_messages_and_their_copies_are_late():
+    drawn = [inject_late_messages(("a", "b"), 3.0, 3.0, Random(number)) for number in range(50)]
+    assert {type(action.fault) for action in drawn} == {Duplicate, Reorder}
 
 
 @pytest.mark.nightly

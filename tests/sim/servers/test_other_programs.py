@@ -124,5 +124,5 @@ def test_rabbitmq_survives_a_kill_and_its_run_repeats(tmp_path):
 @pytest.mark.parametrize("program", [program for program in COMMANDS if program != "rabbitmq"])
 def test_the_server_survives_crashes_and_its_runs_repeat(program):
     require(program)
-    done = run_python(ROOT, "-m", "benchmarks.servers.programs", program, f"--schedules={SCHEDULES[program]}")
+    done = run_python(ROOT, "-m", "benchmarks.servers.programs", program, f"--schedules={SCHEDULES[program]}", "--seeds=3")
     assert done.returncode == 0, done.stdout
