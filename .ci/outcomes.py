@@ -28,7 +28,7 @@ def list_warnings(paths: list[str]) -> Iterator[str]:
     for name in sorted(failed):
         yield f"{name} failed at first, and was retried"
     for name, seconds in sorted(costs.items()):
-        yield f"{name} took {seconds} CPU s: make it cheaper, or mark it `nightly`"
+        yield f"{name} took {seconds} CPU s: make it cheaper, or list it with tests/tiers.py"
     skipped = defaultdict(list)
     for name in sorted(reasons.keys() - ran):
         skipped[reasons[name]].append(name)

@@ -19,6 +19,7 @@ import extras
 import late_rewriting
 import pytest
 import records
+import tiers
 
 if TYPE_CHECKING:
     from xdist.remote import Producer
@@ -31,6 +32,7 @@ def pytest_addoption(pluginmanager: pytest.PytestPluginManager) -> None:
 
 def pytest_configure(config: pytest.Config) -> None:
     config.pluginmanager.register(cpu_times)
+    config.pluginmanager.register(tiers)
     config.pluginmanager.register(extras)
     config.pluginmanager.register(late_rewriting)
     _share_bytecode(config)
@@ -164,55 +166,9 @@ def pytest_make_collect_report(collector: pytest.Collector) -> Generator[None, o
         return (yield)
 
 
-@pytest.hookimpl(tryfirst=True)  # before `-m` selects by marker
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Add the implied markers.  Run the explorations first, so that no worker is left with a long test at the end."""
-    for item in items:
-        _add_implied_markers(item)
+    """Run the explorations first, so that no worker is left with a long test at the end."""
     items.sort(key=lambda item: "invariants" not in item.nodeid.lower())
-
-
-def _add_implied_markers(item: pytest.Item) -> None:
-    names = {mark.name for mark in item.iter_markers()}
-    is_slow = bool(names & {"slow", "real_time"})
-    if is_slow and "medium" not in names:
-        item.add_marker(pytest.mark.long_runs)
-    if is_slow and not _is_smoke_test(item):
-        item.add_marker(pytest.mark.nightly)
-    if names & {"real_time", "medium", "smoke", "nightly"}:
-        item.add_marker(pytest.mark.slow)
-
-
-def _is_smoke_test(item: pytest.Item) -> bool:
-    """Return True if a test has the marker `smoke`, without arguments or with the id of its parameters."""
-    mark = item.get_closest_marker("smoke")
-    if mark is None:
-        return False
-    return not mark.args or _get_parameter_id(item) in mark.args
-
-
-def _get_parameter_id(item: pytest.Item) -> str:
-    """Return the part of a test's name between the brackets."""
-    return item.name.partition("[")[2].removesuffix("]")
-
-
-@pytest.hookimpl(wrapper=True)
-def pytest_pycollect_makeitem(collector: pytest.Collector, name: str) -> Generator[None, object, object]:
-    """Fail if an id in a `smoke` marker names no parameters, because the intended test would silently run only every night.
-
-    This hook sees all parameters of a function.  Later hooks see only those that a node id or `--last-failed` selects.
-    """
-    items = yield
-    if not isinstance(items, list):  # not a test function
-        return items
-    unmatched: set[str] = set()
-    for item in items:
-        for mark in item.iter_markers("smoke"):
-            unmatched.update(mark.args)
-    unmatched.difference_update(map(_get_parameter_id, items))
-    if unmatched:
-        raise collector.CollectError(f"{name} has no parameters with the id {min(unmatched)!r}; correct its marker `smoke`")
-    return items
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)  # around the plugin's hook, which adds the notes

@@ -1,4 +1,4 @@
-"""Note in the JUnit file that a quick or medium test is too costly for its tier, so that CI can warn about it."""
+"""Note in the JUnit file that a test is too costly for every run of CI, so that CI can warn about it."""
 
 import os
 

@@ -10,6 +10,8 @@ from pathlib import Path
 import pytest
 from cpu_times import read_cpu_seconds
 
+CEILING = pytest.StashKey[float | None]()
+"""The seconds that a test's markers allow."""
 _RESULT = pytest.StashKey[str]()
 
 
@@ -51,6 +53,7 @@ def pytest_runtest_protocol(item):
     result = yield
     if path := item.config.getoption("record"):
         costs = {"cpu": round(read_cpu_seconds() - cpu, 2), "wall": round(time.monotonic() - wall, 2)}
+        entry = {"test": item.nodeid, "result": item.stash[_RESULT], "ceiling": item.stash.get(CEILING, None), **costs}
         with (item.config.invocation_params.dir / path).open("a", encoding="utf-8") as file:  # a test may change the working directory
-            file.write(json.dumps({"test": item.nodeid, "result": item.stash[_RESULT], **costs}) + "\n")
+            file.write(json.dumps(entry) + "\n")
     return result

@@ -44,7 +44,6 @@ def test_the_installed_simulators_run(run_without, monkeypatch):
     assert [peer for peer in peers.PEERS if f"pip install {peer}" in err] == ["simloom", "seedloop"]
 
 
-@pytest.mark.nightly
 def test_races_are_measured_without_the_other_tools(run_without, monkeypatch):
     monkeypatch.setattr(races, "RUNS", 2)
     monkeypatch.setattr(races, "SEEDS", [0])

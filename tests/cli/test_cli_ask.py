@@ -98,7 +98,6 @@ def test_full_traffic_has_every_byte_but_no_secret(killpoint: Killpoint) -> None
         assert secret not in data + ended.out
 
 
-@pytest.mark.nightly
 @pytest.mark.parametrize("room", [0, 70_000])
 def test_traffic_beyond_the_kept_bytes_gives_the_same_rows(monkeypatch, room) -> None:
     run = load(FILE)

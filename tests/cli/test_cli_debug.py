@@ -220,7 +220,7 @@ def on_a_terminal(typed: str, *arguments: str) -> str:
     return output.decode()
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 def test_a_breakpoint_prompts_on_a_terminal_and_keeps_the_digest(killpoint: Killpoint, monkeypatch: pytest.MonkeyPatch) -> None:
     path = saved(Call(0.05, "c1", "send", {"word": "stop"}), WRITE)
     digest = killpoint("replay", path, "--json").document["digest"]
@@ -250,7 +250,7 @@ def test_passing_schedule():
 """
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 def test_pytest_prompts_in_the_host_while_it_captures_output(monkeypatch: pytest.MonkeyPatch) -> None:
     saved(*LOST, name="lost.json")
     saved(WRITE, name="passes.json")

@@ -100,7 +100,7 @@ def test_pdb_stops_in_the_handler_that_sends_the_wrong_answer(debug):
     assert all(part in out for part in ("b'000'", "thread timer", "1005", "identical run"))
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 def test_pdb_stops_at_the_rows_of_threads_and_tasks(debug):
     rows = [(number, row) for number, row in enumerate(api.load(save()).explain().story.rows, 1) if row.stack and row.host == "srv"]
     assert rows

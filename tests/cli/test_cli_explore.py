@@ -366,7 +366,7 @@ def test_the_module_can_be_run(folder: Path) -> None:
     assert without_heartbeats(ended.stderr) == []
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 def test_an_inapplicable_fault_gets_a_warning_before_the_run(killpoint: Killpoint) -> None:
     ended = killpoint("explore", "explore_scenarios.py:OneServer", "--examples", 1, "--faults", "disk-swap,kill")
     assert "disk-swap cannot be injected, as " in ended.err
@@ -399,7 +399,7 @@ def test_progress_without_a_final_operation_gets_a_warning_before_the_run(killpo
     assert "Progress cannot fail: " not in killpoint("explore", "hopeful.py:Asked", "--examples", 1).err
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 def test_the_summary_names_background_faults_and_the_options_that_turn_them_off(killpoint: Killpoint) -> None:
     arguments = "explore", "explore_scenarios.py:OneServer", "--seed", 0, "--examples", 24, "--verbose"
     out = " ".join(killpoint(*arguments).out.split())
@@ -410,7 +410,7 @@ def test_the_summary_names_background_faults_and_the_options_that_turn_them_off(
         assert not re.search("Background|duplicate|reorder", ended.out)
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 def test_a_campaign_lists_its_untried_single_faults_only_on_request(killpoint: Killpoint) -> None:
     command = ("explore", "explore_scenarios.py:OneServer", "--examples", 3, "--jobs", 1, "--results", "runs.db")
     short = killpoint(*command).out

@@ -60,7 +60,6 @@ def execute(command: str, folder: Path) -> str:
     return ended.stdout
 
 
-@pytest.mark.nightly
 def test_commands_find_the_modules_that_pytest_found(folder: Path) -> None:
     project = folder / "my project"
     files = {
@@ -83,7 +82,6 @@ def test_commands_find_the_modules_that_pytest_found(folder: Path) -> None:
     assert all("the src" in each.read_text() for each in moved.glob(".killpoint/*.json"))
 
 
-@pytest.mark.nightly
 def test_the_command_of_a_campaign_keeps_the_options_that_decide_its_schedules(killpoint: Killpoint) -> None:
     report = killpoint("explore", "a b.py:Broken", "--examples", 1, "--jobs", 1, "--results", "r.db", "--persistence", "ext4").out
     (command,) = re.findall(r"shrink the shortest.*: killpoint (.+)", report)
@@ -91,7 +89,6 @@ def test_the_command_of_a_campaign_keeps_the_options_that_decide_its_schedules(k
     assert killpoint(*shlex.split(command)).code == 1
 
 
-@pytest.mark.nightly
 @pytest.mark.parametrize("command", ["explore", "crashes"])
 def test_a_command_reports_a_failure_on_a_full_disk(command: str, killpoint: Killpoint, monkeypatch: pytest.MonkeyPatch) -> None:
     def refuse(*_: object) -> None:
@@ -109,7 +106,6 @@ def test_a_command_reports_a_failure_on_a_full_disk(command: str, killpoint: Kil
     assert "Replay:" in killpoint(*shlex.split(again)).out
 
 
-@pytest.mark.nightly
 def test_every_kind_of_test_reports_a_failure_that_cannot_be_saved(folder: Path) -> None:
     Path("test_it.py").write_text(SCENARIO + TESTS)
     Path(".killpoint").write_text("not a folder")

@@ -44,7 +44,7 @@ def test_times_rise_and_actions_are_bounded() -> None:
         assert len(times) <= MAX_ACTIONS
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 def test_every_kind_of_fault_is_used_by_some_schedules_and_switched_off_in_others() -> None:
     with_kind: Counter[str] = Counter()
     for number in range(MANY):
@@ -56,7 +56,7 @@ def test_every_kind_of_fault_is_used_by_some_schedules_and_switched_off_in_other
     assert all(MANY * 0.1 < times < MANY * 0.9 for times in with_kind.values())
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 def test_a_good_part_of_schedules_has_no_noise_at_all() -> None:
     # Single faults have no noise.  They are a minority of the first schedules, and then they end.
     singles = [number for number in range(MANY) if find_turn(Rough, 4, number).name == "single-faults"]
@@ -68,7 +68,7 @@ def test_a_good_part_of_schedules_has_no_noise_at_all() -> None:
         assert len(numbers) * 0.1 < quiet < len(numbers) * 0.5
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 def test_faults_wait_for_times_in_some_schedules_and_for_boundaries_in_others() -> None:
     faults = [a for number in range(MANY) for a in generate(Rough, 5, number).actions if isinstance(a, Inject)]
     waiting = [a for a in faults if a.boundary is not None]

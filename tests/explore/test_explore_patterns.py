@@ -42,14 +42,14 @@ class Trusting(OneServer):
         await client.request("n1", ("write", value), timeout=1.0)
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 def test_double_crashes_often_expose_a_recovery_that_does_not_sync() -> None:
     rounds = [number for number in range(500) if find_turn(Trusting, 1, number).name == "double-crash"]
     failures = [run(generate(Trusting, 1, number), Trusting).failure for number in rounds]
     assert sum(failure is not None and failure.name == "Linearizable(Register)" for failure in failures) > len(rounds) / 10
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 def test_double_crashes_need_both_kills_and_power_losses() -> None:
     rounds = [number for number in range(500) if find_turn(Trusting, 1, number).name == "double-crash"]
     outside = faults.FaultMix([("power-loss", lambda random, cast: PowerLoss(target="log"))])

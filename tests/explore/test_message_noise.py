@@ -53,7 +53,7 @@ def test_messages_suffer_only_what_is_listed(name):
     assert is_disturbed(forbid(name, message_noise=Scenario.message_noise), name)
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 def test_no_built_in_nemesis_disturbs_a_reliable_network():
     scenario = forbid("duplicate", message_noise=(), faults=faults.kills() | faults.partitions() | faults.pauses())
     for name in BUILT_IN:

@@ -234,7 +234,7 @@ def choose_engine(name, turn):
 
 
 def pair_with_engines(names, engines=(*ENGINES, *APPS)):
-    """Yield each name with each engine.  The engines take turns in regular CI, and the other pairs run nightly."""
+    """Yield each name with each engine.  One engine of each runs in CI whatever it costs."""
     for turn, name in enumerate(names):
         for engine in ONLY_ON.get(name, engines):
             is_regular = engine is choose_engine(name, turn) and engine is not Processes

@@ -79,7 +79,7 @@ os.times.seconds = 0
 def test_the_warnings_name_a_medium_test_above_the_ceiling(tmp_path):
     (tmp_path / "test_costly.py").write_text(COSTLY)
     done = run_steps(tmp_path, 'PYTHONPATH="$root/tests" recorded pytest -p cpu_times test_costly.py')
-    assert done.stderr == "WARNING: test_costly::test_cheap_or_not[c] took 9.0 CPU s: make it cheaper, or mark it `nightly`\n"
+    assert done.stderr == "WARNING: test_costly::test_cheap_or_not[c] took 9.0 CPU s: make it cheaper, or list it with tests/tiers.py\n"
 
 
 @pytest.mark.smoke

@@ -41,7 +41,6 @@ def script(tmp_path: Path) -> Path:
 
 
 @pytest.mark.slow
-@pytest.mark.nightly
 def test_coverage_reports_each_module_once_under_its_source_path(script: Path, tmp_path: Path) -> None:
     data = f"--data-file={tmp_path / 'coverage'}"
     run = python("-m", "coverage", "run", data, str(script))

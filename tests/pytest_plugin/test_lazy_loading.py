@@ -98,7 +98,7 @@ def test_an_unrelated_session_loads_one_module_and_no_finder(pytester):
     assert result.outlines[-1] == "['_killpoint_pytest']"
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 @pytest.mark.parametrize(("test", "outcomes"), [("test_body", {"failed": 1}), ("test_fixture", {"passed": 1, "errors": 1})])
 def test_a_test_that_imports_killpoint_first_gets_its_options_and_final_checks(pytester, test, outcomes):
     pytester.makepyfile(test_it=OPEN_CLUSTER)
@@ -129,7 +129,7 @@ def test_an_option_beside_the_entry_point_registers_the_plugin_once(pytester):
     assert result.stdout.str().count("--killpoint-seed=") == 1
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 def test_a_second_import_simulates_like_the_first_and_adds_no_finder(pytester):
     assert pytester.run(sys.executable, "-c", IMPORT_TWICE).ret == 0
 

@@ -82,7 +82,7 @@ def test_a_race_is_shown_as_an_assertion_and_is_shrunk_saved_replayed_drawn_and_
     debugged.stdout.fnmatch_lines(["Stopped in test at *", "*{'balance': 1}"])
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 def test_fixtures_are_fresh_in_each_run_and_time_is_virtual(run_tests):
     result = run_tests("""
         pytestmark = pytest.mark.killpoint(examples=3)

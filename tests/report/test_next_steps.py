@@ -86,7 +86,7 @@ class Shop(Scenario):
 ACTIONS = Call(0.1, "c1", "order", {}), Inject(0.3, faults.Kill("web", duration=0.1)), Call(0.6, "c1", "order", {})
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 def test_a_refused_call_shows_its_body_once_and_gets_advice_that_fits():
     text = report(Shop, *ACTIONS)
     assert text.count('order got status 503: {"cause": "pool closed') == 1

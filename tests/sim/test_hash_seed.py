@@ -70,7 +70,7 @@ def test_a_seed_that_cannot_be_used_is_an_error(seed, message):
         Session(type("Hashed", (Scenario,), {"hash_seed": seed, "hosts": {"a": print}}))
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 @pytest.mark.parametrize(("pin", "code", "message"), [("None", 1, "NoCrash fails"), ("77", 3, "or pytest with PYTHONHASHSEED=77")])
 def test_an_interpreter_that_cannot_restart_itself_needs_only_a_pinned_seed(folder, pin, code, message):
     (folder / "sitecustomize.py").write_text("import os, sys\nsys.executable = os.devnull\n")

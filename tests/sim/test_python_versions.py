@@ -52,7 +52,7 @@ class Idle(Scenario):
 """
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 @pytest.mark.parametrize("use", FIRST_USES_OF_HYPOTHESIS)
 def test_the_first_use_of_hypothesis_in_a_search_gives_no_warning(tmp_path, use):
     (tmp_path / "first.py").write_text(IDLE + FIRST_USES_OF_HYPOTHESIS[use])

@@ -124,7 +124,7 @@ def test_the_order_of_runs():
     assert len(set(forwards)) == 5
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 def test_the_driving_context_does_not_matter(expected):
     found = []
 

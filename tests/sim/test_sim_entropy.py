@@ -76,7 +76,7 @@ def test_every_random_method_uses_the_current_interval():
             assert method(one) == method(other)
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 def test_numbers_are_uniform_across_intervals():
     with open_world(idle) as world:
         source = Entropy(world, "n1")

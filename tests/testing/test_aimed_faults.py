@@ -118,7 +118,6 @@ def test_a_pass_counts_its_single_faults_and_held_steps(tmp_path):
     assert "rule-not-repeated" not in str(notes)
 
 
-@pytest.mark.nightly
 def test_the_counts_do_not_depend_on_the_jobs(tmp_path):
     alone, shared = search(Saver, tmp_path, 40), search(Saver, tmp_path, 40, jobs=2)
     assert (alone["single"], alone["struck"]) == (shared["single"], shared["struck"])
@@ -144,7 +143,6 @@ def test_a_rule_that_cannot_run_twice_fails_unless_that_is_waived(tmp_path, monk
     assert "rule-not-repeated" in search(Forgetful, tmp_path / "second")["waived"]
 
 
-@pytest.mark.nightly
 def test_an_invariant_that_makes_calls_raises_no_alarm(tmp_path):
     class Watcher(Saver):
         nothing_is_lost = None

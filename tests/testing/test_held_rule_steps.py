@@ -258,7 +258,6 @@ def test_a_power_loss_follows_the_acknowledgement_of_a_write_that_has_joined_a_h
     assert [fault.kind() for fault in list_faults(aimed[-1])] == ["slow-disk", "power-loss"]
 
 
-@pytest.mark.nightly
 def test_a_journal_that_syncs_each_write_survives_that(tmp_path, aimed):
     assert "held steps: 2 of 2" in search(StaggeredSender, Journal, tmp_path)["single"]
     assert has_hold(aimed, SlowDisk)

@@ -69,19 +69,16 @@ def search(system):
     run_state_machine_as_test(Writer, settings=settings(max_examples=20, database=None, phases=[Phase.generate]))
 
 
-@pytest.mark.nightly
 def test_a_held_request_of_a_rule_lands_after_later_calls():
     with pytest.raises(PropertyFailedError, match=r"(?s)Linearizable.*delay .* just before .* send"):
         search(Retrying)
 
 
-@pytest.mark.nightly
 def test_only_the_hold_finds_that(monkeypatch):
     monkeypatch.setattr(hold_survey, "draw_delay", lambda *_: None)
     search(Retrying)
 
 
-@pytest.mark.nightly
 def test_a_store_that_ignores_the_late_copy_passes():
     search(Remembering)
 

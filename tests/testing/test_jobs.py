@@ -102,7 +102,6 @@ KINDS = {
 }
 
 
-@pytest.mark.nightly
 @pytest.mark.parametrize("name", KINDS)
 def test_the_summary_does_not_depend_on_the_jobs(name):
     kind = KINDS[name]()

@@ -123,7 +123,6 @@ def test_a_failed_check_is_shrunk_and_survives_a_new_rule_but_is_unknown_without
     assert killpoint.load(path).comparison == "unknown"
 
 
-@pytest.mark.nightly
 def test_a_printed_run_says_why_it_is_unknown():
     _, path = fail(Growing)
     path.write_text(path.read_text().replace(":Growing", ":Gone"))
@@ -132,7 +131,6 @@ def test_a_printed_run_says_why_it_is_unknown():
     assert unknown.reason.rstrip(".") in str(run)
 
 
-@pytest.mark.nightly
 def test_the_command_explore_names_the_saved_failure_of_a_machine_that_it_cannot_judge(capsys, monkeypatch):
     _, path = fail(Growing)
     path.write_text(path.read_text().replace(":Growing", ":Gone"))

@@ -244,7 +244,7 @@ def list_kinds(records):
     return {action.fault.kind() for action in list_faults(*(record.schedule for record in records))}
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 def test_background_faults_and_held_messages_join_the_mix_and_the_summary_names_their_switch(records):
     class Disturbed(ClusterMachine):
         scenario = Correct
@@ -256,7 +256,7 @@ def test_background_faults_and_held_messages_join_the_mix_and_the_summary_names_
     assert "hold" in notes["background"]
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 @pytest.mark.parametrize(
     "body", [{"inject_background": None}, {"scenario": type("Chosen", (Correct,), {"nemesis": nemeses.poisson})}], ids=["rule", "nemesis"]
 )

@@ -61,7 +61,7 @@ def watch(system, examples, base=Free, **values):
     return runs
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 def test_runs_count_up_and_share_their_steps_between_the_user_and_the_nemeses(only_free):
     runs = watch(Correct, 33)
     assert [state.header.seed % NUMBERS for state in runs] == list(range(33))
@@ -82,7 +82,7 @@ def test_a_step_count_applies_to_every_run():
     assert [state.steps for state in watch(Correct, 3, stateful_step_count=20)[1:]] == [20, 20]
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 def test_the_run_with_lagging_hosts_has_the_budget_and_the_settings_that_it_needs(only_free):
     class Promising(Correct):
         settings = {"snapshot_every": tuple(range(100, 0, -1))}  # noqa: RUF012

@@ -90,7 +90,7 @@ def test_a_violation_is_saved_before_it_is_shrunk_and_the_next_test_replays_it()
     assert not path.exists()
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 def test_shrinking_a_free_run_stops_at_the_default_limit_and_the_first_file_is_removed(monkeypatch):
     class Free(StaleSteps):
         follow_schedule = None
@@ -337,7 +337,7 @@ def test_cluster_machine_shrinks_a_free_run_and_saves_its_schedule():
     assert failure(Planted, seed=2, examples=1).record.digest == failed.record.digest, "the saved schedule runs first"
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 def test_bundles_preconditions_and_initializers_work_beside_the_standard_rules():
     seen = set()
 
@@ -392,7 +392,7 @@ def test_hypothesis_can_run_a_machine_by_itself():
         run_state_machine_as_test(seed(1)(machine(StaleReads)), settings=own(phases=[Phase.generate], deadline=None))
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 def test_a_machine_that_targets_gets_its_scores_into_the_statistics():
     class Targeting(Steps):
         def teardown(self):

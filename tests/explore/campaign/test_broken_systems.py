@@ -42,7 +42,7 @@ COVER = [
     ("deadlock", "marker"),
     ("dead-helper", "marker"),
 ]
-"""The cells that run outside the nightly run.  Most use a script, which makes only one run."""
+"""The cells that CI runs whatever they cost.  Most use a script, which makes only one run."""
 
 TABLE = [(name, entry) for name, row in ROWS.items() for entry in row.entries]
 CELLS = TABLE if os.environ.get("MORE_CASES") else COVER

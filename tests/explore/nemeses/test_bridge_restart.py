@@ -136,7 +136,7 @@ def test_in_some_plans_a_write_contends_with_writes_and_in_others_with_reads():
     assert {tuple(pair) for pair in first_two} == {(True, True), (True, False)}
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 def test_messages_are_not_delayed_where_the_faults_were_chosen():
     chosen = bridged(with_faults(Paxos, "partition,kill"), 100)
     assert {type(fault) for schedule in chosen for fault in faults_of(schedule.actions)} == {Partition, Kill}

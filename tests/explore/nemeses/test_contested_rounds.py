@@ -17,7 +17,7 @@ def count_work(scenario, examples):
     return tally, {name: work / sum(tally.work.values()) for name, work in tally.work.items()}
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 def test_colliding_rounds_get_about_a_fifth_of_the_work():
     _, shares = count_work(Paxos, 300)
     assert 0.12 < shares["bridge-restart"] + shares["quorum-contention"] < 0.3

@@ -213,7 +213,7 @@ def test_a_lease_that_is_counted_from_the_answer_is_found() -> None:
     assert search(right, seed=0, examples=30) is None
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 def test_many_power_losses_find_unsynced_data() -> None:
     told = [strike.detail for number in range(30) for strike in run(generate(Writing, 1, number), Writing).strikes if strike.struck]
     assert len(told) > 100

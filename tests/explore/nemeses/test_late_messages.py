@@ -30,7 +30,7 @@ def late_faults(schedules):
     return [fault for fault in injected if isinstance(fault, Duplicate | Reorder)]
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 def test_a_share_of_the_schedules_has_late_messages_or_late_copies():
     schedules = draw_schedules(OneServer)
     found, expected = late_faults(schedules), len(schedules) * find_share("late-messages").share
@@ -43,7 +43,7 @@ def test_both_messages_and_their_copies_are_late():
     assert {type(action.fault) for action in drawn} == {Duplicate, Reorder}
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 def test_no_message_is_late_if_other_faults_or_none_were_chosen():
     assert late_faults(draw_schedules(with_faults(OneServer, "kill"))) == []
     assert late_faults(draw_schedules(type("Undisturbed", (OneServer,), {"faults": faults.FaultMix()}))) == []

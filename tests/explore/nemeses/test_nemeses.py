@@ -47,7 +47,7 @@ def test_every_built_in_nemesis_is_used_by_default_for_some_scenario_unless_it_i
     assert {name.replace("-", "_") for name in available()} <= set(nemeses.__all__)
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 def test_a_selected_main_nemesis_draws_every_schedule_alone():
     assert usage(CivicTrust, 20, nemesis="chains") == {"chains": 20}
 

@@ -37,7 +37,6 @@ def count_search(scenario, examples, nemesis=None):
     return tally
 
 
-@pytest.mark.nightly
 @pytest.mark.parametrize("pair", [check_then_delete, group_commit, read_without_write_back, stale_set])
 def test_a_bug_between_two_steps_is_found_and_replays_and_its_correction_passes(pair):
     record = next(record for record in draw_records(pair.Bad, 30) if record.failure)
@@ -45,7 +44,6 @@ def test_a_bug_between_two_steps_is_found_and_replays_and_its_correction_passes(
     assert not any(each.failure for each in draw_records(pair.Good, 5))
 
 
-@pytest.mark.nightly
 def test_the_default_search_finds_a_late_release_and_shrinks_it_to_one_delay():
     record = search(check_then_delete.Bad, seed=1, examples=150)
     assert record.nemeses == ("overlaps",)

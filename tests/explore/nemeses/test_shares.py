@@ -114,7 +114,6 @@ def measure_work(schedule):
     return session.world.event_log.work
 
 
-@pytest.mark.nightly
 def test_the_measured_work_follows_the_shares():
     works = Counter()
     for number in range(UNMEASURED, 100):

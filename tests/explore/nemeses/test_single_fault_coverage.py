@@ -33,7 +33,6 @@ def list_failing(scenario):
             yield name
 
 
-@pytest.mark.nightly
 @pytest.mark.parametrize(("fragile", "mode"), [(0, "x"), (4, "y"), (8, "z")])
 def test_a_kill_between_two_usual_writes_is_found_in_any_operation_and_setting(fragile, mode):
     async def serve(host):

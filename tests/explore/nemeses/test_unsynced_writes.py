@@ -98,7 +98,7 @@ def test_the_whole_log_passes():
     assert [record.status for record in draw_records(declare(None), 4)] == ["valid"] * 4
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 @pytest.mark.parametrize("extra_faults", [True, False])
 def test_one_setting_keeps_every_default_nemesis_within_the_mix(extra_faults):
     scenario = declare(None, extra_faults=extra_faults, message_noise=Scenario.message_noise, properties=())

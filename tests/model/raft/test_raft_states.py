@@ -55,7 +55,7 @@ class TrustsAnOldRound(Raft):
             self._round_due = True
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 @pytest.mark.parametrize(
     ("core", "wrong"),
     [

@@ -61,7 +61,7 @@ def write_log(directory, versions, text, *, archived=False):
     log.close()
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 @pytest.mark.parametrize(("storage", "interval"), [("log", 1000), ("log", 0), ("sqlite", 1000)])
 def test_old_versions_leave_memory(tmp_path, storage, interval):
     async def write(engine):
@@ -79,7 +79,7 @@ def test_old_versions_leave_memory(tmp_path, storage, interval):
     assert measure_peak(read_history, settings) < LIMIT
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 @pytest.mark.parametrize("archived", [False, True])
 def test_a_long_log_or_a_large_archive_is_read_in_parts(tmp_path, archived):
     write_log(tmp_path, VERSIONS, random.Random(0).randbytes(500_000).hex().encode(), archived=archived)

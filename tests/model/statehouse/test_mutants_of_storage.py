@@ -103,11 +103,8 @@ TRIGGERS = {
 }
 
 
-COSTLY = {"damage-taken-for-torn-tail", "newest-segment-not-missed"}
-
-
 @pytest.mark.medium
-@pytest.mark.parametrize("name", [pytest.param(name, marks=pytest.mark.nightly if name in COSTLY else ()) for name in TRIGGERS])
+@pytest.mark.parametrize("name", TRIGGERS)
 def test_the_trigger_exposes_the_bug_and_nothing_else(name: str) -> None:
     trigger = TRIGGERS[name]
     settings = {"storage": "log", "snapshot_interval": 1000, "threads": False, **trigger.settings}

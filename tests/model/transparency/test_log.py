@@ -111,7 +111,7 @@ def test_logged_digests_get_valid_receipts() -> None:
 BOUNDARIES = (*KILLPOINTS, "disk:write", "disk:fsync", "send")
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 @pytest.mark.parametrize("event", BOUNDARIES)
 def test_a_crash_anywhere_loses_nothing_published(event: str) -> None:
     struck = 0

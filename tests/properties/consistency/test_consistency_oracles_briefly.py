@@ -1,4 +1,4 @@
-"""A short comparison of every weak model with brute force, for each run of CI.  The long ones run nightly."""
+"""A short comparison of every weak model with brute force, for each run of CI."""
 
 import random
 from collections import Counter

@@ -209,7 +209,7 @@ def test_a_host_that_died_and_came_back_is_not_restarted_by_an_old_kill():
         assert machine.incarnation == 2
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 def test_generated_schedules_use_only_names_of_the_scenario():
     for number in range(30):
         for action in generate(Register, 3, number).actions:

@@ -46,7 +46,7 @@ def generate_in_thread(host):
     host.observe(**generated_keys.fingerprint_keys())
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 @pytest.mark.parametrize("program", [generate_under_trio, generate_in_thread])
 def test_keys_depend_on_the_seed_and_the_host(program):
     first, second = list_observed(run_hosts(program, names=("n1", "n2")))
@@ -146,7 +146,7 @@ def test_an_ecdsa_nonce_does_not_depend_on_the_seed():
     assert {sign_in_host(key, b"text", ec.ECDSA(hashes.SHA256()), seed) for seed in (1, 2)} == {expected}
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 @pytest.mark.parametrize("action", ["always", "error"])
 @pytest.mark.parametrize("generate", [X25519PrivateKey.generate, lambda: Fernet.generate_key()])  # noqa: PLW0108  # patched in hosts
 def test_a_key_that_outlives_its_run_gets_one_warning(generate, action, monkeypatch):
@@ -162,7 +162,7 @@ def test_a_key_that_outlives_its_run_gets_one_warning(generate, action, monkeypa
     assert [(str(each.message).partition(":")[0], each.filename) for each in caught] == [("a seeded key outlives its run", __file__)]
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 def test_keys_that_only_their_run_holds_get_no_warning(recwarn, tmp_path):
     script = tmp_path / "issuer.py"
     script.write_text("import time\nfrom cryptography.fernet import Fernet\nKEY = Fernet.generate_key()\ntime.sleep(99)")

@@ -53,7 +53,7 @@ def test_many_readings_shorten_no_sleep_and_move_no_other_host():
     assert seen["other"] == beside_busy
 
 
-@pytest.mark.nightly
+@pytest.mark.medium
 @pytest.mark.parametrize("process", [False, pytest.param(True, marks=[pytest.mark.slow, pytest.mark.smoke])])
 def test_replicas_that_start_together_get_different_seeds_from_the_time(process, tmp_path):
     script = tmp_path / "replica.py"

@@ -14,7 +14,8 @@ from killpoint.sim.processes import fork_server
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("call_trap")]
 
-COMPILERS = os.environ.get("KILLPOINT_GO", "go").split(":")
+COMPILERS = {Path(command).parent.parent.name or command: command for command in os.environ.get("KILLPOINT_GO", "go").split(":")}
+"""The commands, by the names of their installations.  An id with a temporary folder would differ in each run."""
 LINKINGS = {"static": "0", "dynamic": "1"}
 CUT = Inject(1.0, faults.PowerLoss(target="a", keep="none", duration=0.1))
 
@@ -22,7 +23,7 @@ CUT = Inject(1.0, faults.PowerLoss(target="a", keep="none", duration=0.1))
 @pytest.fixture(scope="module", params=[(compiler, linking) for compiler in COMPILERS for linking in LINKINGS], ids="-".join)
 def probe(request, tmp_path_factory):
     """Return a function that declares the app for one command of `programs/probe.go`."""
-    compiler, linking = request.param
+    compiler, linking = COMPILERS[request.param[0]], request.param[1]
     if not shutil.which(compiler):
         if os.environ.get("KILLPOINT_REQUIRE_SERVERS") == "1":
             pytest.fail(f"{compiler} is missing: apt install golang-go", pytrace=False)
@@ -35,7 +36,7 @@ def probe(request, tmp_path_factory):
     return lambda command: app(path, args=[command], process=True, preload=False)
 
 
-@pytest.mark.smoke(f"{COMPILERS[0]}-static")
+@pytest.mark.smoke(f"{next(iter(COMPILERS))}-static")
 def test_every_clock_is_virtual(probe):
     record = play({"a": probe("clocks")}, seconds=3601)
     start = int(EPOCH)

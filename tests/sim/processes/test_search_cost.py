@@ -128,7 +128,6 @@ def test_an_app_has_a_digest_that_follows_its_patterns(project):
     assert digest_value(app(project / "server.py", **patterns[1])) == digests[1]
 
 
-@pytest.mark.nightly
 def test_a_second_process_gets_the_same_runs_without_calibrating(project):
     def search_anew():
         command = [sys.executable, "search.py", str(project.with_name("cache"))]
@@ -141,7 +140,6 @@ def test_a_second_process_gets_the_same_runs_without_calibrating(project):
     assert cold_runs > warm_runs + 1
 
 
-@pytest.mark.nightly
 @pytest.mark.parametrize("process", [True, False])
 def test_a_file_that_only_a_restart_reads_invalidates_the_calibration(project, measure, process):
     events, cold_runs = measure(process=process)
@@ -160,7 +158,6 @@ def test_a_module_that_only_an_app_imports_invalidates_the_calibration(project, 
     assert measure(process=False)[0] - events == {"disk:fsync"}
 
 
-@pytest.mark.nightly
 def test_a_value_in_memory_or_a_variable_invalidates_the_calibration(measure, monkeypatch):
     assert "send" in measure(process=False)[0]
     monkeypatch.setenv("SHOP_MODE", "other")
@@ -169,7 +166,6 @@ def test_a_value_in_memory_or_a_variable_invalidates_the_calibration(measure, mo
     assert "send" not in measure(process=False)[0]
 
 
-@pytest.mark.nightly
 def test_a_process_that_is_older_than_its_sources_neither_writes_nor_reads(project, measure):
     before = (project / "costly.py").stat().st_ctime - 1
     measure(process=False, started=before)
@@ -177,7 +173,6 @@ def test_a_process_that_is_older_than_its_sources_neither_writes_nor_reads(proje
     assert measure(process=False, started=before)[1]
 
 
-@pytest.mark.nightly
 def test_a_damaged_entry_is_replaced(project, measure):
     cold = measure(process=False)
     (entry,) = project.with_name("cache").iterdir()
@@ -189,7 +184,6 @@ def test_a_damaged_entry_is_replaced(project, measure):
     assert measure(process=False) == (cold[0], 0)
 
 
-@pytest.mark.nightly
 def test_a_run_that_the_watchdog_has_ended_is_not_stored(project, measure, monkeypatch):
     (project / "server.py").write_text("while True: pass")
     monkeypatch.setattr("killpoint.sim.engines.watchdog.watchdog.limit", 0.2)

@@ -183,7 +183,6 @@ def test_a_system_fails_exactly_if_it_is_broken(system, change, crashes, extra):
     assert check(system, crashes, extra) == expected
 
 
-@pytest.mark.nightly
 @seed(2)
 @quick
 @given(systems, changes, crash_counts, extras)
@@ -191,7 +190,6 @@ def test_names_guards_idle_work_and_wrappers_change_no_verdict(system, change, c
     assert check(replace(system, **change), crashes, extra) == check(system, crashes, extra)
 
 
-@pytest.mark.nightly
 @seed(3)
 @quick
 @given(systems, crash_counts, extras)

@@ -102,7 +102,6 @@ def test_a_loop_around_a_variable_ends(program, noise):
     check_ends(program, noise)
 
 
-@pytest.mark.nightly
 def test_a_loop_that_counts_its_attempts_lets_a_new_thread_begin():
     def program(host):
         ready, attempts = [], 0
