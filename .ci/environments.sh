@@ -61,6 +61,7 @@ install_dev() {
     make_environment dev "$scratch/tools/bin/python3" -e '.[dev,lab]'
     if [ -n "${NIGHTLY:-}" ]; then
         add_packages dev pymysql kazoo 'paho-mqtt>=2' 'patroni[raft,psycopg2-binary]==4.1.*'
+        add_packages dev --no-deps arq==0.28.0  # it would hold redis-py back
     fi
 }
 

@@ -56,6 +56,7 @@ def test_the_default_campaign_is_timed_and_prints_a_resume_command(capsys, monke
 def test_few_schedules_are_advice_in_a_timed_campaign(capsys, monkeypatch, results):
     monkeypatch.setattr(explore, "MINUTE", 3.0 if results else 0.0)  # a worker needs time to start
     monkeypatch.setitem(PROFILES, "default", 10**6)
+    monkeypatch.setattr("killpoint.explore.campaign.few_schedules.UNMEASURED", 10**6)  # the count depends on the machine
     _, out = explored(capsys, ONE_SERVER, "--seed", "2", "--jobs", "1", "--strict", "--json", *results)
     assert [doubt["severity"] for doubt in json.loads(out)["doubts"] if doubt["code"] == "few-schedules"] == ["advice"]
 

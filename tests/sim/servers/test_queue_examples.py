@@ -36,7 +36,7 @@ def run_killpoint(*arguments):
 )
 def test_the_faulty_variant_fails(package, scenario, failure, tmp_path):
     pytest.importorskip(package)
-    code, output = run_killpoint("explore", f"examples/{scenario}", "--examples=20", f"--out={tmp_path}")
+    code, output = run_killpoint("explore", f"examples/{scenario}", f"--out={tmp_path}")
     assert code == 1, output
     assert failure in output
 
