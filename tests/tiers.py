@@ -13,7 +13,7 @@ import pytest
 import records
 
 COSTS = Path(__file__).with_name("costs.txt")
-MOST_QUICK_SECONDS = 0.3
+MOST_QUICK_SECONDS = 0.2
 """A quick test should take a tenth of a second.  The rest allows for the imports that the first test of a module pays for."""
 MOST_SECONDS = 2.0
 """A costlier test runs only at night, unless it has the marker `smoke`."""
@@ -35,15 +35,20 @@ def find_ceiling(item):
 
 
 def update_costs(costs, entries):
-    """Return the costs after a run with these entries in its record.  Waiting counts too, and so do processes that outlive a test."""
+    """Return the costs after a run with these entries in its record."""
     updated = dict(costs)
     for test, entry in entries.items():
         if entry["result"] == "passed":
             updated.pop(test, None)
-            seconds = round(max(entry["cpu"], entry["wall"]), 1)
+            seconds = _measure(entry)
             if entry["ceiling"] is not None and seconds > entry["ceiling"]:
                 updated[test] = seconds
     return updated
+
+
+def _measure(entry):
+    """Return a test's CPU seconds, or its wall seconds if it has waited long, as for a server.  A short wait may be a busy machine's."""
+    return round(max(entry["cpu"], entry["wall"]) if entry["wall"] > MOST_SECONDS else entry["cpu"], 1)
 
 
 def exists(test):
