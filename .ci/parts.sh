@@ -61,7 +61,18 @@ expect() {
 }
 
 # Runs a pytest command without the tests that the part has passed, and adds the others to its $record.
-resumed() { recorded "$@" --record="$record" --passed-in="$record"; }
+resumed() {
+    local status=0 failures
+    touch "$record"
+    failures=$(count_failures)
+    recorded "$@" --record="$record" --passed-in="$record" || status=$?
+    if [ "$status" -eq 1 ] && [ "$(count_failures)" -eq "$failures" ]; then
+        rm "$record"  # the session itself has failed, and any of its tests may be the cause
+    fi
+    return "$status"
+}
+
+count_failures() { grep --count '"result": "failed' "$record" || true; }
 
 # Copies the files of the checkout to a new folder.
 copy_checkout() {

@@ -5,6 +5,7 @@ A record has one JSON object on each line.  A line is written when its test ends
 
 import json
 import time
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -21,27 +22,37 @@ def pytest_addoption(parser):
 
 
 def read_records(paths):
-    """Return the latest entry of each test, by its id.  A missing file has none."""
-    lines = [line for path in paths if path.exists() for line in path.read_text(encoding="utf-8").splitlines()]
-    return {entry["test"]: entry for entry in map(json.loads, lines)}
+    """Return the latest entry of each test, by its id.  A missing file has none, and neither has a line that a crash has cut."""
+    entries = {}
+    for path in filter(Path.exists, paths):
+        for line in path.read_text(encoding="utf-8").splitlines():
+            with suppress(json.JSONDecodeError):
+                entry = json.loads(line)
+                entries[entry["test"]] = entry
+    return entries
+
+
+def list_passed(entries):
+    """Return the tests that need not be repeated.  A failed teardown may be that of an earlier test's fixture, so its module has none."""
+    broken = tuple(test.partition("::")[0] for test, entry in entries.items() if entry["result"] == "failed in teardown")
+    return {test for test, entry in entries.items() if entry["result"] == "passed" and not test.startswith(broken)}
 
 
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config, items):
-    passed = {test for test, entry in read_records(config.getoption("passed_in")).items() if entry["result"] == "passed"}
+    passed = list_passed(read_records(config.getoption("passed_in")))
+    if items and all(item.nodeid in passed for item in items):
+        passed.remove(items[0].nodeid)  # a session without tests would fail
     config.hook.pytest_deselected(items=[item for item in items if item.nodeid in passed])
     items[:] = [item for item in items if item.nodeid not in passed]
-
-
-def pytest_sessionfinish(session, exitstatus):
-    if exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED and read_records(session.config.getoption("passed_in")):
-        session.exitstatus = pytest.ExitCode.OK  # all have passed before
 
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item):
     report = yield
-    if not report.passed and item.stash[_RESULT] != "failed":
+    if report.failed and report.when == "teardown":
+        item.stash[_RESULT] = "failed in teardown"
+    elif not report.passed and item.stash[_RESULT] != "failed":
         item.stash[_RESULT] = report.outcome
     return report
 

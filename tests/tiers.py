@@ -2,10 +2,11 @@
 
 `costs.txt` has the seconds of each test that is too costly for the markers in its source.  To update it from the records of a CI run:
 
-    python tests/tiers.py .git/ci-nightly/*.jsonl
+    python tests/tiers.py .git/ci-nightly/{readme,tests-*,real-time}.jsonl
 """
 
-import sys
+import argparse
+import re
 from functools import cache
 from pathlib import Path
 
@@ -16,14 +17,14 @@ COSTS = Path(__file__).with_name("costs.txt")
 MOST_QUICK_SECONDS = 0.2
 """A quick test should take a tenth of a second.  The rest allows for the imports that the first test of a module pays for."""
 MOST_SECONDS = 2.0
-"""A costlier test runs only at night, unless it has the marker `smoke`."""
+"""A costlier `medium` or `slow` test runs only at night, unless it has the marker `smoke`."""
 
 
 @cache
 def read_costs():
     """Return the listed seconds of each test, by its id."""
     lines = COSTS.read_text(encoding="utf-8").splitlines()
-    return {test: float(seconds) for test, _, seconds in (line.rpartition(" ") for line in lines)}
+    return {test: float(seconds) for test, _, seconds in (line.rpartition(" ") for line in lines if line)}
 
 
 def find_ceiling(item):
@@ -55,7 +56,7 @@ def exists(test):
     """Return True if the module of a test id defines its function."""
     path, *_, name = test.partition("[")[0].split("::")
     module = COSTS.parent.parent / path
-    return module.exists() and name in module.read_text(encoding="utf-8")
+    return module.exists() and re.search(rf"\b{name}\b", module.read_text(encoding="utf-8")) is not None
 
 
 @pytest.hookimpl(tryfirst=True)  # before `-m` selects by marker
@@ -70,7 +71,7 @@ def _add_markers(item):
     seconds = 0.0 if ceiling is None else read_costs().get(item.nodeid, 0.0)
     if names & {"slow", "real_time"} and "medium" not in names:
         item.add_marker(pytest.mark.long_runs)
-    if seconds > MOST_SECONDS:
+    if seconds > MOST_SECONDS and ceiling == MOST_SECONDS:  # an unmarked test may have paid for the size of the README's process
         item.add_marker(pytest.mark.nightly)
     elif seconds:
         item.add_marker(pytest.mark.medium)
@@ -111,5 +112,10 @@ def pytest_pycollect_makeitem(collector, name):
 
 
 if __name__ == "__main__":
-    updated = update_costs(read_costs(), records.read_records(map(Path, sys.argv[1:])))
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("paths", nargs="*", type=Path, metavar="RECORD")
+    paths = parser.parse_args().paths
+    if missing := [path for path in paths if not path.is_file()]:
+        parser.error(f"there is no record {missing[0]}; .ci/run writes to .git/ci/, and at night to .git/ci-nightly/")
+    updated = update_costs(read_costs(), records.read_records(paths))
     COSTS.write_text("".join(f"{test} {updated[test]}\n" for test in sorted(updated) if exists(test)), encoding="utf-8")

@@ -77,4 +77,4 @@ jobs:
           pytest examples/test_register_invariants.py --killpoint-seed=1 | tee "$RUNNER_TEMP/report" || true
           grep 'confirmed in a fresh process' "$RUNNER_TEMP/report"
       - run: killpoint determinism civictrust --seeds 20
-      - run: pytest -n 2 -m 'medium or not slow' ${{ matrix.tests }}
+      - run: pytest -n 2 -m '(medium and not nightly) or not slow' ${{ matrix.tests }}

@@ -75,6 +75,14 @@ def test_a_part_keeps_the_record_of_its_tests_only_when_it_is_resumed(run, tmp_p
     assert record.read_text() == "x\n"
 
 
+@pytest.mark.parametrize(("result", "is_kept"), [("failed", True), ("passed", False)])
+def test_a_session_that_fails_without_a_failed_test_loses_its_record(tmp_path, result, is_kept):
+    session = f"""recorded() {{ echo '{{"result": "{result}"}}' >>"$record"; return 1; }}"""
+    script = f"set -euo pipefail; record=$0; source .ci/parts.sh; {session}; resumed pytest"
+    assert subprocess.run(["bash", "-c", script, tmp_path / "record"], cwd=ROOT, check=False).returncode == 1
+    assert (tmp_path / "record").exists() is is_kept
+
+
 def test_a_part_that_has_not_run_counts_as_failed(run):
     run("manual")
     assert list_runs(run("--failed")) == sorted(set(run("--list").stdout.split()) - {"manual"})

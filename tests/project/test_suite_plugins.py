@@ -63,11 +63,25 @@ def test_only_the_tests_that_passed_earlier_are_left_out(tmp_path):
 def test_a_killed_session_resumes_at_the_test_that_was_running(tmp_path):
     source = "import os\ndef test_first(): pass\ndef test_second(): {}\n"
     assert run_recorded(tmp_path, source.format("os._exit(9)")) == (9, {"test_first": "passed"}, 1)
-    for _ in range(2):  # the second session has nothing left to run
-        assert run_recorded(tmp_path, source.format("pass")) == (0, {"test_first": "passed", "test_second": "passed"}, 2)
+    assert run_recorded(tmp_path, source.format("pass")) == (0, {"test_first": "passed", "test_second": "passed"}, 2)
+    assert run_recorded(tmp_path, source.format("pass"))[0] == 0
 
 
 @pytest.mark.medium
-def test_a_failed_teardown_is_recorded_as_a_failure(tmp_path):
-    source = "import pytest\n@pytest.fixture\ndef broken():\n    yield\n    1 / 0\ndef test_it(broken): pass\n"
-    assert run_recorded(tmp_path, source) == (1, {"test_it": "failed"}, 1)
+def test_a_selection_without_tests_fails_despite_a_record(tmp_path):
+    run_recorded(tmp_path, "def test_it(): pass")
+    assert run_recorded(tmp_path, "")[0] == pytest.ExitCode.NO_TESTS_COLLECTED
+
+
+def test_a_line_that_a_crash_has_cut_is_left_out(tmp_path):
+    (tmp_path / "record").write_text('{"test": "a", "result": "passed"}\n{"test": "b", "res')
+    assert list(records.read_records([tmp_path / "record"])) == ["a"]
+
+
+@pytest.mark.medium
+def test_a_failed_teardown_repeats_its_whole_module(tmp_path):
+    source = "import pytest\n@pytest.fixture(scope='module')\ndef broken():\n    yield\n    1 / 0\n"
+    source += "def test_first(broken): pass\ndef test_second(): pass\n"
+    results = {"test_first": "passed", "test_second": "failed in teardown"}
+    assert run_recorded(tmp_path, source) == (1, results, 2)
+    assert run_recorded(tmp_path, source) == (1, results, 4)

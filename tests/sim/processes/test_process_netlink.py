@@ -96,6 +96,7 @@ def test_other_requests_fail(script, call, error, is_noted):
     assert ("netlink" in repr(record.errors)) == is_noted
 
 
+@pytest.mark.nightly
 def test_ip_shows_the_hosts_network(script):
     ip = shutil.which("ip", path="/usr/sbin:/usr/bin:/sbin:/bin") or pytest.skip("iproute2 is not installed")
     record = play({"a": script(f"#!/bin/sh -e\n{ip} -brief addr\n{ip} route\n{ip} route show default dev eth0", "start.sh")})
@@ -109,6 +110,7 @@ def test_ip_shows_the_hosts_network(script):
     assert not record.errors
 
 
+@pytest.mark.nightly
 def test_ss_shows_only_the_hosts_own_ports(script):
     ss = shutil.which("ss", path="/usr/sbin:/usr/bin:/sbin:/bin") or pytest.skip("iproute2 is not installed")
     source = f"""

@@ -31,7 +31,7 @@ def run_killpoint(*arguments):
     [
         ("redis", "redis_job_queue.py:EagerJobQueue", "Durable(submit) fails"),
         ("redis", "redis_lock.py:Tickets", "NoDuplicates(tickets) fails"),
-        ("arq", "survey/arq_redis.py:RedisRestarts", "-> 'exists', acknowledged"),
+        pytest.param("arq", "survey/arq_redis.py:RedisRestarts", "-> 'exists', acknowledged", marks=pytest.mark.nightly),
     ],
 )
 def test_the_faulty_variant_fails(package, scenario, failure, tmp_path):
