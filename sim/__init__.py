@@ -29,7 +29,7 @@ Other packages import only the following modules, and from each only the names t
 - To describe a run: `schedule`, `base.budgets`, `noise`, `record`, `recording`, `recording.trace`, `codec`, `faults.message_noise`,
   `net.message_kinds`, `devices.clock`.
 - To execute it: `base.run_options`, `session`, `rerun`, `recovery`, `world`, `machine`, `processes`, `activation.patching`,
-  `engines.watchdog`, `workload.awaited`, `workload.call_targets`, `workload.duration`, `workload.stuck`.
+  `engines.watchdog`, `workload.awaited`, `workload.call_targets`, `workload.client_task`, `workload.duration`, `workload.stuck`.
 - To report errors: `base.doubts`, `base.frame_lines`, `base.frames`, `base.platform`, `base.user_errors`, `engines.error_log`,
   `base.marks`, `base.exit_status`, `interpose.escapes`.
 - To reach a host's data: `disk`, `disk.digest`, `disk.states`, `interpose.filesystem.host_files`, `servers.contents`, `state`,

@@ -43,12 +43,13 @@ from .base.steps import Drawn, MachineSteps, Step
 from .devices.clock import UPTIME
 from .fault import Fault
 from .fs.models import EXT4, MODELS, POSIX
-from .injecting.targeting import CHILD_POINT, LOOKUP, UNSYNCED
+from .injecting.targeting import AWAIT, CHILD_POINT, LOOKUP, UNSYNCED
 from .recording.certificates import RealValidity
 
 __all__ = ["BUDGETS", "EXT4", "MODELS", "QUORUM_SAFE", "READ_BACK", "UNLIMITED", "UNSYNCED", "UPTIME", "Action", "Boundary", "Call"]
 __all__ += ["CollectionNoise", "DelayNoise", "DiskNoise", "Inject", "MessageNoise", "Noise", "Override", "Place", "PreemptNoise"]
 __all__ += [
+    "AWAIT",
     "CHILD_POINT",
     "LOOKUP",
     "MAX_COUNT",
@@ -77,7 +78,8 @@ class Boundary(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_f
     Attributes:
         host: A host name, a role such as `leader`, or `any` for every system host.  With a role, an event counts if its host has the role
             at that moment.
-        event: `send`, `deliver`, `disk`, one disk operation such as `disk:fsync`, `name:lookup`, `child:step`, or the name of a kill point.
+        event: `send`, `deliver`, `disk`, one disk operation such as `disk:fsync`, `name:lookup`, `child:step`, `rule:await`, or the name of a
+            kill point.
         ordinal: Which matching event triggers the fault.  The first is 1.
         phase: If set, events count only while the host observes this phase, such as `election`.
     """

@@ -8,8 +8,9 @@ from pathlib import Path
 
 from ..properties._secrets.masking import mask, mask_document
 from ..properties._support.phrases import escape_unprintable
+from ..sim.base.user_errors import AuthorError
 from ..sim.record import Record
-from ..sim.scenario import Scenario
+from ..sim.scenario import Scenario, ScenarioError
 
 __all__ = [
     "ClusterError",
@@ -21,6 +22,7 @@ __all__ = [
     "UndecidedError",
     "UntestedError",
     "is_failure",
+    "is_test_error",
     "warn_without_failing",
 ]
 
@@ -99,3 +101,8 @@ def is_failure(error: BaseException) -> bool:
     if kind.__module__.startswith("hypothesis.") or isinstance(error, unittest.SkipTest):
         return False
     return isinstance(error, Exception) or kind.__name__ == "Failed"
+
+
+def is_test_error(error: BaseException) -> bool:
+    """Return True if an exception shows a mistake in the test.  It says nothing about the system, so it is no violation."""
+    return isinstance(error, AuthorError | ScenarioError)

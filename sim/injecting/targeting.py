@@ -8,10 +8,26 @@ from typing import Protocol
 from ...properties.history import Value
 from ..noise import keyed_integer
 
-__all__ = ["ANY", "CHILD_POINT", "LOOKUP", "TRIGGERED", "TWIN", "UNSYNCED", "Aim", "ArmedFault", "Target", "Targeting", "name_twin"]
+__all__ = [
+    "ANY",
+    "AWAIT",
+    "CHILD_POINT",
+    "LOOKUP",
+    "TRIGGERED",
+    "TWIN",
+    "UNSYNCED",
+    "Aim",
+    "ArmedFault",
+    "Target",
+    "Targeting",
+    "name_twin",
+]
 
 ANY = "any"
 """A wildcard.  As a boundary's host it matches every system host.  As a fault's target it means the host that hit the boundary."""
+
+AWAIT = "rule:await"
+"""The boundary of a client at which an async rule has begun to wait."""
 
 CHILD_POINT = "child:step"
 """A boundary event that matches any scheduling point of a child process.  Schedules store this string, so it cannot change."""
@@ -182,7 +198,7 @@ class Targeting[Machine: Target]:
         finally:
             self.trigger = outer
         if self.after_strike is not None:
-            self.after_strike(pausable=event not in ("send", "deliver", LOOKUP))
+            self.after_strike(pausable=event not in ("send", "deliver", LOOKUP, AWAIT))
 
     def has_unsynced(self, machine: Machine) -> bool:
         """Return True if a power loss could lose data.  Always False for servers and under `--real`.

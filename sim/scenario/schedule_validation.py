@@ -16,6 +16,7 @@ from ..faults.partition import Partition
 from ..faults.scripted import Split
 from ..injecting.targeting import name_twin
 from ..schedule import (
+    AWAIT,
     CHILD_POINT,
     LOOKUP,
     READ_BACK,
@@ -120,7 +121,7 @@ def _check_action(action: Action, scenario: type[Scenario], hosts: Mapping[str, 
             yield f"there is no host {name!r} that could reach the twin{_list_choices(hosts)}"
     if action.boundary is not None and not isinstance(action.boundary, Trigger) and scenario.killpoints:
         events = dict.fromkeys(("send", "deliver", "disk", *scenario.killpoints))
-        if action.boundary.event not in (*events, READ_BACK, CHILD_POINT, LOOKUP) and not action.boundary.event.startswith("disk:"):
+        if action.boundary.event not in (*events, READ_BACK, CHILD_POINT, LOOKUP, AWAIT) and not action.boundary.event.startswith("disk:"):
             yield f"there is no boundary {action.boundary.event!r}{_list_choices(events)}, and disk:fsync, disk:write, ..."
     if action.boundary is not None and action.boundary.phase and scenario.phases and action.boundary.phase not in scenario.phases:
         yield f"there is no phase {action.boundary.phase!r}{_list_choices(dict.fromkeys(scenario.phases))}"

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import inspect
 import types
-from collections.abc import Callable, Coroutine, Generator
+from collections.abc import Awaitable, Callable, Coroutine, Generator
 from functools import partial
 from typing import Any
 
@@ -26,7 +26,7 @@ from ..recording.payload import REQUEST
 from ..scenario import OperationSpec, Unknown
 from ..world import World
 
-__all__ = ["Canceller"]
+__all__ = ["Canceller", "watch_suspensions"]
 
 _REASON = "cancelled"
 
@@ -95,28 +95,39 @@ class Canceller:
                 raise Unknown(_REASON) from None
             raise
 
-    @types.coroutine
-    def _count_awaits(self, coroutine: Coroutine[Any, Any, Any], client: str, cancel: Callable[[float], None]) -> Generator[Any, Any, Any]:
+    def _count_awaits(self, coroutine: Coroutine[Any, Any, Any], client: str, cancel: Callable[[float], None]) -> Awaitable[Any]:
         """Await `coroutine`, and call `cancel` once if a fault becomes due where it suspends."""
-        resume: Callable[[Any], Any] = coroutine.send
-        value: Any = None
         cancelled = False
-        while True:
-            try:
-                request = resume(value)
-            except StopIteration as stop:
-                return stop.value
+
+        def count() -> None:
+            nonlocal cancelled
             if not cancelled and (due := self._operations.count_await()) is not None:
                 cancelled = True
                 self._operations.inject(due, client, _locate(coroutine))
                 cancel(due.after)
-            try:
-                resume, value = coroutine.send, (yield request)
-            except GeneratorExit:
-                coroutine.close()
-                raise
-            except BaseException as error:  # noqa: BLE001  # forwarded to the operation
-                resume, value = coroutine.throw, error
+
+        return watch_suspensions(coroutine, count)
+
+
+@types.coroutine
+def watch_suspensions(coroutine: Coroutine[Any, Any, Any], on_suspension: Callable[[], None]) -> Generator[Any, Any, Any]:
+    """Await `coroutine`, and call a function each time that it has suspended."""
+    __tracebackhide__ = True
+    resume: Callable[[Any], Any] = coroutine.send
+    value: Any = None
+    while True:
+        try:
+            request = resume(value)
+        except StopIteration as stop:
+            return stop.value
+        on_suspension()
+        try:
+            resume, value = coroutine.send, (yield request)
+        except GeneratorExit:
+            coroutine.close()
+            raise
+        except BaseException as error:  # noqa: BLE001  # forwarded to the coroutine
+            resume, value = coroutine.throw, error
 
 
 def _is_request(clients: tuple[str, ...], value: object) -> bool:

@@ -22,6 +22,7 @@ from ..schedule import Call
 from ..threaded.kept_thread import KeptThread
 from ..world import World
 from .cancelling import Canceller
+from .client_task import ClientTask
 from .operations import TIMEOUT, execute_in_thread, execute_operation, revise_outcome
 from .rejections import copy_rejection
 from .shared_clients import serve_together
@@ -188,6 +189,18 @@ class Clients:
         world.run(machine)
         return True
 
+    def start_task(self, name: str, task: ClientTask) -> None:
+        """Let an idle client start a task.  It stays free for calls."""
+        client = self.states[name]
+        waiter, client.waiter = client.waiter, None
+        assert waiter is not None
+        self.wake(name, waiter, task)
+
+    def wake(self, name: str, waiter: Waiter, value: object) -> None:
+        """End a wait on a client's host, and run that host."""
+        waiter.give(value)
+        self._world.run(self.states[name].machine)
+
     def _check_end(self, client: _ClientState, invoke: Invoke, timeout: float) -> None:
         if client.open is invoke and not client.machine.paused and self.overdue is None:
             self.overdue = Overdue(invoke, timeout, describe_call(client.machine, invoke.function))
@@ -217,7 +230,11 @@ class Clients:
         kept = KeptThread() if self.are_under_test and not self._world.config.fresh_threads else None
         while True:
             client.waiter = engine.create_waiter()
-            spec, given, invoke = await client.waiter.wait()
+            order = await client.waiter.wait()
+            if type(order) is ClientTask:
+                order.start(host, client.machine)
+                continue
+            spec, given, invoke = order
             host.begin(invoke.time)
             calls = HttpCalls(spec.name, spec.timeout, client.machine.watch_stream)
             host.http.begin(calls, client.machine.login)

@@ -7,7 +7,7 @@ from contextlib import suppress
 import pytest
 import trio
 from hypothesis import Phase, assume, settings
-from hypothesis.stateful import Bundle, initialize, invariant, rule
+from hypothesis.stateful import initialize, invariant, rule
 from small_systems import Correct
 
 from killpoint import ClusterMachine, Scenario, ScenarioError, Unknown, faults, operation, unique
@@ -296,16 +296,6 @@ def test_a_nemesis_narrows_every_run(kind, nemesis, records):
 def test_a_nemesis_is_refused_if_the_machine_follows_no_schedule():
     with pytest.raises(ScenarioError, match=r"no rule follow_schedule.*machine\(\.\.\.\)"):
         explore(type("Free", (Plain,), {"follow_schedule": None}), 1, nemesis="poisson")
-
-
-@pytest.mark.parametrize("decorate", [rule(), rule(target=Bundle("values")), initialize(), invariant(), None])
-def test_a_coroutine_function_is_refused(decorate):
-    async def check(_self):
-        raise AssertionError
-
-    members = {"teardown": check} if decorate is None else {"check": decorate(check)}
-    with pytest.raises(ScenarioError, match=r"check is an async def.*@operation"):
-        explore(type("Async", (Plain,), members), 8)
 
 
 def test_only_a_machine_without_rules_needs_a_source_for_every_argument():

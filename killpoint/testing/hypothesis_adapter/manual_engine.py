@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 from hypothesis.stateful import multiple
 
-from .examples import Draw, DrawWatcher
+from .examples import Draw, DrawWatcher, call_outside
 from .internals import (
     BuildContext,
     Data,
@@ -97,7 +97,7 @@ class ManualEngine:
     def _intercept(self, strategy: Any, *arguments: Any, **keywords: Any) -> Any:
         if self._watcher.depth:
             return self._watcher.draw(strategy, *arguments, **keywords)
-        return self._restore(strategy)
+        return call_outside(self._restore, strategy)
 
     def take_direct_choices(self) -> tuple[object, ...]:
         """Return the result of `DrawWatcher.take_direct_choices`."""

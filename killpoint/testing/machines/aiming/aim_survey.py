@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from itertools import chain
+from pathlib import Path
 
 from ....explore.nemeses.context import Context
 from ....explore.nemeses.rehearsed.rehearsal import Site
@@ -12,8 +13,9 @@ from ....explore.nemeses.single_faults.call_sites import find_call_site
 from ....explore.nemeses.single_faults.cases import interleave
 from ....explore.nemeses.single_faults.player import Player
 from ....explore.nemeses.single_faults.points import Points
-from ....sim.schedule import Boundary
-from ....sim.session import Session
+from ....sim.fault import AT_ONCE, vary_fault
+from ....sim.schedule import AWAIT, Boundary
+from ...cluster import Cluster
 from .aims import Aim, AimKind, Hit
 from .hold_survey import HoldSurvey
 
@@ -25,14 +27,17 @@ __tracebackhide__ = True  # pytest shows the user's frames only
 class AimSurvey:
     """Watches the steps of one run, without changing it."""
 
-    def __init__(self, ctx: Context, session: Session, unit: float) -> None:
-        self._session = session
+    def __init__(self, ctx: Context, cluster: Cluster, unit: float) -> None:
+        self._cluster = cluster
+        self._session = session = cluster._kp_session
         self._player = Player(ctx, session, unit)  # it makes no calls, and only passes the rules' calls to `Points`
         self._player.has_served = True
         self._points = Points(self._player)
         self._step = 0
         self._applied = 0
         self._hits: list[Hit] = []
+        self._awaits: dict[tuple[str, int], Hit] = {}
+        """The first hit of each `await` in an async rule, by its file and line."""
         self._holds = HoldSurvey(self._player.rehearsal)
 
     @contextmanager
@@ -55,7 +60,17 @@ class AimSurvey:
             if case.fault is not None and case.hit is not None and not case.is_long:
                 hit = self._hits[case.hit]
                 faults.append(Aim(AimKind.POINT, case.key, hit.place, case.name, case.fault, hit.step, hit.boundary, hit.time))
-        return interleave([faults[::2], list(between), faults[1::2], self._holds.list_aims()])
+        return interleave([faults[::2], self._aim_at_awaits(between), list(between), faults[1::2], self._holds.list_aims()])
+
+    def _aim_at_awaits(self, between: Sequence[Aim]) -> list[Aim]:
+        """Return each fault at each `await`, where a rule may be between two requests.  A crash is brief, so that the next is answered."""
+        aims = []
+        for aim in between:
+            fault = vary_fault(aim.fault, duration=AT_ONCE) if "crash" in aim.fault.tagged() else aim.fault
+            for (file, line), hit in self._awaits.items():
+                name = f"{aim.key} at the await in {Path(file).name}:{line}"
+                aims.append(Aim(AimKind.POINT, (aim.key, file, line), (file, line), name, fault, hit.step, hit.boundary, hit.time))
+        return aims
 
     def _visit(self, site: Site, boundary: Boundary) -> bool:
         session, player = self._session, self._player
@@ -66,6 +81,9 @@ class AimSurvey:
             player.calls.append(None)
         ordinal = player.rehearsal.passes[boundary.host, boundary.event]
         hit = Hit(find_call_site(site), self._step, Boundary(boundary.host, boundary.event, ordinal), session.now)
+        if site.event == AWAIT:
+            self._awaits.setdefault(self._cluster._kp_async.task.place, hit)  # type: ignore[union-attr]
+            return False
         self._hits.append(hit)
         self._points.visit(site)
         self._holds.visit(site, hit, player.operation, is_first=boundary.ordinal == 1)

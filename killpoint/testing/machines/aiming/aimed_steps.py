@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Generator, Iterator, Sequence
 from contextlib import nullcontext
+from inspect import iscoroutinefunction, unwrap
 
 from ....explore.nemeses.director.calls import divide_operations
 from ....explore.nemeses.single_faults.cases import OUTAGE_SECONDS, interleave
@@ -22,7 +23,8 @@ from ....sim.record import Record
 from ....sim.scenario.keys import is_read
 from ....sim.schedule import Boundary, Call
 from ...hypothesis_adapter.examples import feed_choices, list_choices
-from ...hypothesis_adapter.rules import GivenStep, Shares, list_strategies
+from ...hypothesis_adapter.rules import GivenStep, Shares, get_variables, list_strategies
+from ..replays.program import copy_attributes
 from ..runs.core import MachineCore
 from ..runs.members import keeps_rule
 from ..runs.step_log import StepLog
@@ -138,17 +140,18 @@ class AimedSteps:
         """Yield steps without faults, and a wait for the work in the background.  The hits count from the first write on."""
         session, count = self._session, min(self._attempt.steps, int(self._left * _EXPOSED))
         opening = list_choices(self._first_choice)
-        watch = AimSurvey(self._fault.ctx, session, self._fault.unit)
+        watch = AimSurvey(self._fault.ctx, self._machine.cluster, self._fault.unit)
         steps: list[SurveyStep] = []
         with watch.watch():
             for place in range(count):
                 if self._writers or place >= count // 3:  # rules that never write get their aims too
                     self._watch = watch
                 start, applied = len(list_choices()), session.applied
+                model = self._copy_model()
                 shares = [(list(self._writers), _FILLING)] if self._attempt.is_long_survey else []
                 yield shares
                 steps.append(SurveyStep(self._rule, shares, list_choices(start)))
-                if self._rule not in self._writers and self._has_written(applied):
+                if self._rule not in self._writers and (self._has_written(applied) or model != self._copy_model()):
                     self._writers.append(self._rule)
                 self._position += 1
             self._watch = watch
@@ -160,6 +163,12 @@ class AimedSteps:
         patience = min(_WAIT_WORK * session.now / max(session.world.event_log.work, 1), OUTAGE_SECONDS)
         aims = watch.list_aims([aim._replace(step=len(steps)) for aim in self._between])
         self.survey = Survey(self.digits, opening, steps, self._machine._kp_log.list_values(), self._writers, self._readers, patience, aims)
+
+    def _copy_model(self) -> object:
+        """Return the state of a machine with async rules.  Their requests are no actions, so only the model shows that one has written."""
+        if not any(iscoroutinefunction(unwrap(each.function)) for each in self._machine.rules):
+            return None
+        return copy_attributes(self._machine), len(get_variables(self._machine))
 
     def _has_written(self, since: int) -> bool:
         """Return True unless the actions from this position on are calls that probably change nothing."""

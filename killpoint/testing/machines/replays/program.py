@@ -26,7 +26,7 @@ from ....sim.schedule import Action, Schedule
 from ...hypothesis_adapter.examples import Draw
 from ...hypothesis_adapter.manual_engine import Results
 
-__all__ = ["Program"]
+__all__ = ["Program", "copy_attributes"]
 
 _PUBLIC = ("killpoint", faults.__name__)
 _DEEPEST = 12
@@ -58,6 +58,10 @@ class Program:
         listed = ", ".join(f"{argument}={self._format_draw(draw)}" for argument, draw in arguments.items())
         self._lines.append(f"state.{name}({listed})")
 
+    def await_call(self) -> None:
+        """Let the latest call run its coroutine."""
+        self._lines[-1] = f"state.run_async({self._lines[-1]})"
+
     def add_draw(self, draw: Draw) -> None:
         """Add a value of `data.draw` to the latest call."""
         self._lines.insert(-1, f"draws.append({self._format_draw(draw)})")
@@ -81,11 +85,11 @@ class Program:
         The call is left out if it holds again, unless it changes the cluster or an attribute of the machine.
         """
         length, now = len(self._lines), self._now
-        before = measure(), _copy_attributes(machine)
+        before = measure(), copy_attributes(machine)
         self.add_call(before[0][0], name, {})
         yield
         self.end_call(measure()[0])
-        if name in self._held and before == (measure(), _copy_attributes(machine)):
+        if name in self._held and before == (measure(), copy_attributes(machine)):
             del self._lines[length:]
             self._skipped_until, self._now = self._now, now
         self._held.add(name)
@@ -161,7 +165,7 @@ class Program:
                 return
 
 
-def _copy_attributes(machine: object) -> object:
+def copy_attributes(machine: object) -> object:
     """Return a copy that shows changes.  It equals no other copy if a limit has left out some of the user's values."""
     copier = Copier(Layouts())
     own = {name: value for name, value in vars(machine).items() if not type(value).__module__.startswith("hypothesis.")}

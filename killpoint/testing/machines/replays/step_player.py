@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from ....properties.verdict import Status, Verdict
 from ....sim.base.user_errors import AuthorError
 from ....sim.record import Record
+from ....sim.scenario import ScenarioError
 from ....sim.scenario.unique_values import count_unused, renumber_action
 from ....sim.schedule import Action, Drawn, MachineSteps, Schedule, Step, is_rule_action
 from ....sim.session import Player, Session
@@ -81,6 +82,8 @@ class StepPlayer(Player):
         machine._kp_release_initializers()
         engine.attach(machine, is_users, self._restore_next)
         self._log.take_direct_choices = engine.take_direct_choices
+        if program is not None:
+            self._log.note_await = program.await_call
         self._steps = deque(saved.steps)
         self._draws: deque[Drawn] = deque()
         self._variables: dict[str, str] = {}
@@ -284,7 +287,7 @@ class StepPlayer(Player):
             with self._engine.activate(), suppress(_RunStopped):
                 yield
         except BaseException as error:
-            is_stale = isinstance(error, StaleStepsError | HypothesisException)
+            is_stale = isinstance(error, StaleStepsError | HypothesisException | ScenarioError)
             if isinstance(error, AuthorError) or not (is_stale or is_failure(error)):
                 raise
             if session.stopped or not session.properties:

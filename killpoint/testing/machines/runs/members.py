@@ -13,8 +13,8 @@ from ...hypothesis_adapter.rules import list_functions, list_rule_signatures
 
 __all__ = [
     "GENERATED",
-    "AsyncMemberError",
     "is_generated",
+    "is_unawaited",
     "is_users",
     "keeps_rule",
     "list_member_names",
@@ -29,10 +29,6 @@ _PACKAGE = "killpoint.testing.machines."
 _ANNOTATORS = ("__annotate__", "__annotate_func__")
 
 
-class AsyncMemberError(ScenarioError):
-    """A rule, an invariant or `teardown` is a coroutine function.  That says nothing about the system, so no run is saved."""
-
-
 def removable[F: Callable[..., object]](method: F) -> F | Any:
     """Return a standard rule's method unchanged.  Type checkers then let a subclass set it to None, and still check its calls."""
     return method
@@ -43,18 +39,20 @@ def is_users(member: Callable[..., Any]) -> bool:
     return not (member.__module__ or "").startswith(_PACKAGE)
 
 
-def refuse_coroutine[T](method: Callable[..., Any], result: T) -> T:
-    """Return the result of a user's method.  Raise AsyncMemberError if the call has not run its body.
+def is_unawaited(method: Callable[..., Any], result: object) -> bool:
+    """Return True if a call of a user's method has only created its coroutine.  The result decides, because a decorator may run it."""
+    return iscoroutine(result) and iscoroutinefunction(unwrap(method))
 
-    The result decides and not the definition, because a decorator may run the coroutine.
-    """
-    body = unwrap(method)
-    if iscoroutine(result) and iscoroutinefunction(body):
+
+def refuse_coroutine[T](method: Callable[..., Any], result: T) -> T:
+    """Return the result of a user's method.  Raise ScenarioError if the call has not run its body."""
+    if isasyncgen(result) and isasyncgenfunction(unwrap(method)):
+        raise ScenarioError(f"{method.__qualname__} is an async generator, so its body cannot run: remove its `yield`")
+    if iscoroutine(result) and is_unawaited(method, result):
         result.close()
-    elif not (isasyncgen(result) and isasyncgenfunction(body)):
-        return result
-    problem = f"{method.__qualname__} is an async def, which Hypothesis never awaits, so its body cannot run"
-    raise AsyncMemberError(f"{problem}.  Move its async code into an @operation of the scenario, and call that with self.cluster.call()")
+        problem = f"{method.__qualname__} is an async def, which only a rule may be"
+        raise ScenarioError(f"{problem}.  Make it a plain method, and pass its async code to self.run_async()")
+    return result
 
 
 def is_generated(member: object) -> bool:

@@ -29,6 +29,7 @@ class StepLog:
 
     Attributes:
         may_wait: Whether time can pass without a rule of the user's.
+        note_await: Is called when the running rule turns out to be async.
         acting: The names of the user's methods that have made an action or let time pass.
         made: The positions of the actions that the user's code has made.
         failed: The latest exception of the user's code, with the name of its rule or invariant.
@@ -39,6 +40,7 @@ class StepLog:
         self.session: Session | None = None
         self.may_wait = may_wait
         self.take_direct_choices: Callable[[], tuple[object, ...]] = tuple
+        self.note_await: Callable[[], None] = lambda: None
         self.acting: set[str] = set()
         self._machine = machine
         self._steps: list[Step] = []
