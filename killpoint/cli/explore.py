@@ -139,6 +139,7 @@ class _Campaign:
         self._progress_log = ProgressLog(quiet=options.json)
         self._profile: Counter[str] = options.heartbeat.sampler.found
         """The profiler's samples, which name the bottleneck of a slow campaign."""
+        options.heartbeat.describe_activity = self._suspicions.describe_probing
         self._in_workers = False
         self._has_used_workers = False
         self._loaded_at = time.time()

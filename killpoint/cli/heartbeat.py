@@ -33,6 +33,8 @@ class Heartbeat:
         self._tells = tells
         self._clock = clock
         self.sampler = Sampler(self._report_if_due)
+        self.describe_activity: Callable[[], str] = str
+        """Returns a clause that follows the time of a step."""
         self._what = ""
         self._samples: Counter[str] = Counter()
         self._since = self._due = 0.0
@@ -52,7 +54,7 @@ class Heartbeat:
             passed = now - self._since
             self._due += 2 * SILENCE
             advice = advise(self._samples)
-            line = f"{self._what} for {passed:.0f} s, now in {strip_events(place)}"
+            line = f"{self._what} for {passed:.0f} s{self.describe_activity()}, now in {strip_events(place)}"
             self._tell(f"{line}.  {advice}" if advice else line)
 
 

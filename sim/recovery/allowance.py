@@ -25,7 +25,7 @@ from ..schedule import Schedule
 from ..world import World
 
 __all__ = ["AllowanceSpent", "Suspicion", "charge_work", "check_allowance", "confirm_suspicions", "grant_allowance"]
-__all__ += ["is_allowance_spent", "pause_allowance", "renew_allowance", "report_suspicion", "watch_work"]
+__all__ += ["is_allowance_spent", "pause_allowance", "renew_allowance", "report_probe", "report_suspicion", "watch_work"]
 
 ALLOWANCE = 1_500_000
 """The events and wake-ups of one schedule.  That covers the probes of any deadline whose longest wait stays within `MOST_WORK`."""
@@ -60,6 +60,9 @@ class Overseer(Protocol):
 
     def note(self, suspicion: Suspicion | None) -> None:
         """Take the suspicion that is being confirmed now, or None once all are decided."""
+
+    def note_probe(self, operation: str) -> None:
+        """Take the name of the operation that a check is about to call."""
 
     def is_overdue(self) -> bool:
         """Return True if the confirmation must end."""
@@ -148,6 +151,13 @@ def report_suspicion(suspicion: Suspicion) -> None:
         return
     account.suspicions.append(suspicion)
     account.overseer.note(suspicion)
+
+
+def report_probe(operation: str) -> None:
+    """Tell the search, if there is one, which operation a check is about to call."""
+    account = _account.get()
+    if account is not None and account.overseer is not None:
+        account.overseer.note_probe(operation)
 
 
 def check_allowance(work: int = 0) -> None:

@@ -19,7 +19,7 @@ from ..schedule import Action, Call
 from ..workload.clients import Clients
 from ..workload.stuck import describe_call
 from ..world import MAX_EVENTS, World
-from .allowance import Suspicion, check_allowance, confirm_suspicions, report_suspicion
+from .allowance import Suspicion, check_allowance, confirm_suspicions, report_probe, report_suspicion
 
 __all__ = ["MOST_WORK", "Caller", "Probe", "Result"]
 
@@ -143,6 +143,7 @@ class Caller:
         """Start a call.  Return False if its client is not idle, or the run has stopped."""
         if self.world.stopped:
             return False
+        report_probe(probe.operation)
         arguments = probe.arguments if probe.is_exact else self.renew(probe).arguments
         if not self.clients.call(Call(self.world.now, probe.client, probe.operation, arguments)):
             return False

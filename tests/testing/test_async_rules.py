@@ -131,7 +131,7 @@ def test_the_program_of_a_report_repeats_the_failure():
         explore(Forgetful, 40)
     program = "\n".join(caught.value.__notes__).partition("Program:\n")[2].partition("state.teardown()")[0]
     with pytest.raises(AssertionError, match=r"assert 'a' in \[\]"):
-        exec(textwrap.dedent(program), {"Forgetful": Forgetful})  # noqa: S102
+        exec(textwrap.dedent(program), {"Forgetful": Forgetful})
 
 
 @pytest.mark.parametrize("loop", SLEEP)
@@ -321,8 +321,11 @@ def test_a_run_whose_client_dies_within_a_rule_is_discarded():
         def sleep(self, dies):
             if dies:
                 self.cluster.inject(faults.Kill(target="c1", duration=0.1), Boundary("c1", AWAIT))
-            self.run_async(trio.sleep(0.2))
+            self.run_async(self.nap())
             ended.append(dies)
+
+        async def nap(self):
+            await trio.sleep(0.2)
 
     explore(Dying, 4)
     assert set(ended) == {False}

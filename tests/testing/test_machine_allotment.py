@@ -11,13 +11,16 @@ from hypothesis.stateful import initialize, invariant, rule
 from small_systems import Correct
 
 from killpoint import ClusterMachine, Scenario, ScenarioError, Unknown, faults, operation, unique
+from killpoint.explore import generate
 from killpoint.explore.campaign import search
 from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.explore.support.shortening import Shortener
+from killpoint.sim.recovery import hangs
 from killpoint.sim.session import Session
 from killpoint.testing.errors import PropertyFailedError
 from killpoint.testing.machines.search.allotment import AIMED, EXPLORED, FREE, MIXED, Allotment, choose_shares
 from killpoint.testing.machines.search.batch import BatchResult
+from killpoint.testing.machines.search.failed_run import FailedRun
 from killpoint.testing.machines.search.length import Length
 from killpoint.testing.machines.search.progress import Progress
 
@@ -285,6 +288,39 @@ def test_a_hang_without_faults_is_judged(rules):
     assert "without faults" not in explore(correct, 4).get("doubts", "")
     with pytest.raises(PropertyFailedError, match="NoHang"):
         explore(type("Rules", (rules,), {"scenario": make_pings(2)}), 1, nemesis="single-faults")
+
+
+def test_a_hang_is_proved_once_and_the_progress_names_its_probe(monkeypatch):
+    class Tiring(ClusterMachine):
+        scenario = type("Undisturbed", (make_pings(2),), {"faults": faults.FaultMix(), "message_noise": ()})
+        call_ping = None
+
+        @rule()
+        def ping(self):
+            with suppress(Unknown):
+                self.cluster.call("ping")
+
+    proofs, activities, check = [], set(), hangs.fail
+    monkeypatch.setattr(hangs, "fail", lambda *arguments: (proofs.append(None), check(*arguments))[1])
+    monkeypatch.setattr(Progress, "show", lambda self: activities.add(self.suspicions.describe_probing()))
+    found = []
+    monkeypatch.setattr(FailedRun, "reproduce", lambda self, reproduce=FailedRun.reproduce: (reproduce(self), found.append(len(proofs)))[0])
+    with pytest.raises(PropertyFailedError, match="NoHang"):
+        explore(Tiring, 8)
+    assert found == [1]
+    assert ", probing ping for NoHang" in activities
+
+
+def test_the_first_run_is_drawn_like_the_others(records):
+    explore(Writing, 1)
+    assert len({type(action) for action in records[-1].schedule.actions}) > 1
+
+
+def test_a_schedule_that_is_drawn_by_a_run_is_drawn_once_for_two_rows(monkeypatch, records):
+    drawn, draw = Counter(), generate.draw_schedule
+    monkeypatch.setattr(generate, "draw_schedule", lambda *given, **named: (drawn.update([given[1:3]]), draw(*given, **named))[1])
+    explore(Writing, 8)
+    assert drawn[1, 0] == 1
 
 
 @pytest.mark.parametrize(("kind", "nemesis"), [(Writing, "poisson"), (Ending, "poisson"), (OnlyWriter, "single-faults")])

@@ -126,6 +126,7 @@ class Suspicions:
         self._number = self._deferrals = 0
         self._current: Suspect | None = None
         self._latest: Suspect | None = None
+        self._probed = ""
         self._seconds = inf
         self._last_turns: TimeLimit | None = None
         self._turn: TimeLimit | None = None
@@ -150,6 +151,7 @@ class Suspicions:
         is_known = number in self.failed
         self._number, self._turn = number, None
         self._current = self._latest = None
+        self._probed = ""
         self._seconds = inf if is_known else self._choose_limit(is_last=is_last)
         try:
             with grant_allowance(enabled=self._is_timed and not is_last and not is_known, overseer=self), self.shortener.draw(number):
@@ -206,6 +208,16 @@ class Suspicions:
         self._current = self._latest = self._save(
             Suspect(number, suspicion.check, mask(suspicion.sign), suspicion.setting, run.content, run.problem)
         )
+
+    def note_probe(self, operation: str) -> None:
+        """Keep the name of the operation that is being probed."""
+        self._probed = operation
+
+    def describe_probing(self) -> str:
+        """Return a clause for a progress line, such as `, probing get for NoHang`, or "" unless a suspect is being probed."""
+        if self._current is None or not self._probed:
+            return ""
+        return f", probing {clean(self._probed, 60)} for {clean(self._current.check, 60)}"
 
     def is_overdue(self) -> bool:
         """Return True if the confirmation has used up its time.  Announce the first one that takes long."""
