@@ -12,18 +12,16 @@ from collections.abc import Callable, Coroutine
 from dataclasses import dataclass
 from inspect import CORO_CREATED, getcoroutinestate, iscoroutinefunction
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import Any, NoReturn
 
 from hypothesis import reject
 
 from ..sim.engines import Waiter
 from ..sim.scenario import ScenarioError
 from ..sim.workload.client_task import ClientTask
+from .cluster import Cluster, PendingCall
 from .errors import ClusterError, is_failure
 from .hypothesis_adapter.examples import capture_example
-
-if TYPE_CHECKING:
-    from .cluster import Cluster, PendingCall
 
 __all__ = ["AsyncRules"]
 
@@ -63,13 +61,14 @@ class AsyncRules:
         self._requests: list[_Request] = []
         self._calls: list[tuple[str, Coroutine[Any, Any, Any]]] = []
         self.task: ClientTask | None = None
+        cluster._kp_call_async = self.call
 
     def run[T](self, coroutine: Coroutine[Any, Any, T]) -> T:
         """Return the result of a coroutine, or raise its exception.  Discard the example if its host dies."""
         task = ClientTask(coroutine, _is_outcome, capture_example())
         try:
             self._start(task)
-            self._wait_for(task, coroutine.__name__)
+            self._wait_for(task)
         finally:
             self.task = None
             self._requests.clear()
@@ -77,7 +76,7 @@ class AsyncRules:
             self._calls.clear()
             _close_unstarted(coroutine)
         if forgotten:
-            raise ScenarioError(f"{coroutine.__name__} never awaited its call of {forgotten[0]}: write `await self.cluster.call(...)`")
+            raise ScenarioError(f"{task.name} never awaited its call of {forgotten[0]}: write `await self.cluster.call(...)`")
         if task.error is not None:
             raise task.error
         return task.result  # type: ignore[return-value]
@@ -111,7 +110,7 @@ class AsyncRules:
         session.start_task(self._client, task)
         cluster._kp_pass_tick()
 
-    def _wait_for(self, task: ClientTask, name: str) -> None:
+    def _wait_for(self, task: ClientTask) -> None:
         cluster, machine = self._cluster, self._machine
         deadline = cluster.now + MOST_SECONDS
 
@@ -127,7 +126,7 @@ class AsyncRules:
                 _discard()
             if not is_in_time:
                 file, line = task.place
-                problem = f"{name} still waited at {Path(file).name}:{line} after {MOST_SECONDS:g} virtual seconds"
+                problem = f"{task.name} still waited at {Path(file).name}:{line} after {MOST_SECONDS:g} virtual seconds"
                 raise ScenarioError(f"{problem}.  Give that wait a timeout, because a fault can last until a later rule")
             for request in [each for each in self._requests if each.is_due]:
                 self._serve(request)
@@ -163,7 +162,7 @@ def _is_outcome(error: BaseException) -> bool:
 
 def _close_unstarted(coroutine: Coroutine[Any, Any, Any]) -> bool:
     """Close a coroutine that has never run, and return True then.  Python would warn about it."""
-    is_unstarted = getcoroutinestate(coroutine) == CORO_CREATED  # type: ignore[arg-type]
+    is_unstarted = getcoroutinestate(coroutine) == CORO_CREATED
     if is_unstarted:
         coroutine.close()
     return is_unstarted

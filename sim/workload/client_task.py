@@ -47,7 +47,8 @@ class ClientTask:
         self, coroutine: Coroutine[Any, Any, Any], is_outcome: Callable[[BaseException], bool], prepare: Callable[[], None]
     ) -> None:
         self._prepare = prepare
-        self._coroutine = coroutine
+        self._coroutine: Any = coroutine
+        self.name: str = coroutine.__name__  # type: ignore[attr-defined]
         self._is_outcome = is_outcome
         self._awaited: object = None
         self.place = "", 0
@@ -60,11 +61,11 @@ class ClientTask:
         self._prepare()
         self.client = client
         client.begin(machine.world.now)
-        client.http.begin(HttpCalls(self._coroutine.__name__, _HTTP_TIMEOUT, machine.watch_stream), machine.login)
+        client.http.begin(HttpCalls(self.name, _HTTP_TIMEOUT, machine.watch_stream), machine.login)
         if machine.world.config.loop == "asyncio":
             self._task = asyncio.create_task(self._run(machine))  # the loop keeps only a weak reference
         else:
-            trio.lowlevel.spawn_system_task(self._run, machine, name=self._coroutine.__name__, context=contextvars.copy_context())
+            trio.lowlevel.spawn_system_task(self._run, machine, name=self.name, context=contextvars.copy_context())
 
     async def _run(self, machine: Machine) -> None:
         try:

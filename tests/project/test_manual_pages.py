@@ -169,14 +169,14 @@ def test_the_guide_to_rules_fails_beyond_three_nodes_keeps_its_failures_and_pass
     paste(page)
     (tmp_path / "test_tags.py").write_text("\n".join(blocks(page, "python")[1:]), encoding="utf-8")
     found = shell(command).stdout
-    assert " 5 failed, 2 passed" in found, found
+    assert " 5 failed, 3 passed" in found, found
     assert len(re.findall(r"^(?:E +)?Replay: +pytest", found, re.MULTILINE)) == 4, found
     subprocess.run(["sh", "-c", blocks(page, "console")[0]], cwd=tmp_path, check=True)
     kept = shell(f"{command} -k 'TestFive or (first_tags and 9)'").stdout
     assert len(re.findall(r"--killpoint-replay=\S*tests/schedules/", kept)) == 2, kept
     (tmp_path / "tags.py").write_text(blocks(page, "python")[0].replace("    quorum = 2\n", blocks(page, "py")[0]), encoding="utf-8")
     fixed = shell(command).stdout
-    assert " 7 passed" in fixed, fixed
+    assert " 8 passed" in fixed, fixed
 
 
 @pytest.mark.slow

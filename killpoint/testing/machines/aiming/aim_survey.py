@@ -15,7 +15,7 @@ from ....explore.nemeses.single_faults.player import Player
 from ....explore.nemeses.single_faults.points import Points
 from ....sim.fault import AT_ONCE, vary_fault
 from ....sim.schedule import AWAIT, Boundary
-from ...cluster import Cluster
+from ..runs.core import MachineCore
 from .aims import Aim, AimKind, Hit
 from .hold_survey import HoldSurvey
 
@@ -27,9 +27,9 @@ __tracebackhide__ = True  # pytest shows the user's frames only
 class AimSurvey:
     """Watches the steps of one run, without changing it."""
 
-    def __init__(self, ctx: Context, cluster: Cluster, unit: float) -> None:
-        self._cluster = cluster
-        self._session = session = cluster._kp_session
+    def __init__(self, ctx: Context, machine: MachineCore, unit: float) -> None:
+        self._machine = machine
+        self._session = session = machine.cluster._kp_session
         self._player = Player(ctx, session, unit)  # it makes no calls, and only passes the rules' calls to `Points`
         self._player.has_served = True
         self._points = Points(self._player)
@@ -82,7 +82,7 @@ class AimSurvey:
         ordinal = player.rehearsal.passes[boundary.host, boundary.event]
         hit = Hit(find_call_site(site), self._step, Boundary(boundary.host, boundary.event, ordinal), session.now)
         if site.event == AWAIT:
-            self._awaits.setdefault(self._cluster._kp_async.task.place, hit)  # type: ignore[union-attr]
+            self._awaits.setdefault(self._machine._kp_async.task.place, hit)  # type: ignore[union-attr]
             return False
         self._hits.append(hit)
         self._points.visit(site)

@@ -140,7 +140,7 @@ class AimedSteps:
         """Yield steps without faults, and a wait for the work in the background.  The hits count from the first write on."""
         session, count = self._session, min(self._attempt.steps, int(self._left * _EXPOSED))
         opening = list_choices(self._first_choice)
-        watch = AimSurvey(self._fault.ctx, self._machine.cluster, self._fault.unit)
+        watch = AimSurvey(self._fault.ctx, self._machine, self._fault.unit)
         steps: list[SurveyStep] = []
         with watch.watch():
             for place in range(count):

@@ -11,6 +11,7 @@ from datetime import datetime, time
 from typing import Any
 
 import msgspec
+from hypothesis.stateful import RuleBasedStateMachine
 from hypothesis.strategies import DataObject
 
 from .... import faults
@@ -25,6 +26,7 @@ from ....sim.scenario.earlier_results import Earlier
 from ....sim.schedule import Action, Schedule
 from ...hypothesis_adapter.examples import Draw
 from ...hypothesis_adapter.manual_engine import Results
+from ...hypothesis_adapter.rules import list_state
 
 __all__ = ["Program", "copy_attributes"]
 
@@ -79,7 +81,7 @@ class Program:
         self._lines[-1] = " = ".join([*targets, self._lines[-1]])
 
     @contextmanager
-    def add_invariant(self, name: str, machine: object, measure: Callable[[], tuple[float, int]]) -> Iterator[None]:
+    def add_invariant(self, name: str, machine: RuleBasedStateMachine, measure: Callable[[], tuple[float, int]]) -> Iterator[None]:
         """Add the call of an invariant that the block makes.  `measure` returns the time and the number of applied actions.
 
         The call is left out if it holds again, unless it changes the cluster or an attribute of the machine.
@@ -165,11 +167,10 @@ class Program:
                 return
 
 
-def copy_attributes(machine: object) -> object:
+def copy_attributes(machine: RuleBasedStateMachine) -> object:
     """Return a copy that shows changes.  It equals no other copy if a limit has left out some of the user's values."""
     copier = Copier(Layouts())
-    own = {name: value for name, value in vars(machine).items() if not type(value).__module__.startswith("hypothesis.")}
-    copy = copier.copy({name: value for name, value in own.items() if not name.startswith("_kp_")}, _DEEPEST)
+    copy = copier.copy({name: value for name, value in list_state(machine).items() if not name.startswith("_kp_")}, _DEEPEST)
     return object() if copier.omitted else copy
 
 
