@@ -20,7 +20,7 @@ from ..sim.engines import Waiter
 from ..sim.scenario import ScenarioError
 from ..sim.workload.client_task import ClientTask
 from .cluster import Cluster, PendingCall
-from .errors import ClusterError, is_failure
+from .errors import ClusterError, is_failure, is_test_error
 from .hypothesis_adapter.examples import capture_example
 
 __all__ = ["AsyncRules"]
@@ -78,7 +78,7 @@ class AsyncRules:
         if forgotten:
             raise ScenarioError(f"{task.name} never awaited its call of {forgotten[0]}: write `await self.cluster.call(...)`")
         if task.error is not None:
-            raise task.error
+            raise _choose_error(task.error)
         return task.result  # type: ignore[return-value]
 
     def call(self, operation: str, start: Callable[[], PendingCall]) -> Coroutine[Any, Any, Any]:
@@ -155,9 +155,20 @@ def _check_scenario(cluster: Cluster) -> None:
         raise ScenarioError(f'{problem}: set `loop = "asyncio"`, or make them `async def`')
 
 
+def _list_leaves(error: BaseException) -> list[BaseException]:
+    if not isinstance(error, BaseExceptionGroup):
+        return [error]
+    return [leaf for member in error.exceptions for leaf in _list_leaves(member)]
+
+
 def _is_outcome(error: BaseException) -> bool:
     """Return True for the exceptions that a test may raise, including those with which pytest skips and Hypothesis discards."""
-    return is_failure(error) or isinstance(error, Exception) or type(error).__name__ in ("Skipped", "StopTest")
+    return all(isinstance(leaf, Exception) or type(leaf).__name__ in ("Failed", "Skipped", "StopTest") for leaf in _list_leaves(error))
+
+
+def _choose_error(error: BaseException) -> BaseException:
+    """Return the exception that decides a rule with several tasks: a mistake of the test, or else a failure, or else a rejection."""
+    return max(_list_leaves(error), key=lambda leaf: (is_test_error(leaf), is_failure(leaf)))
 
 
 def _close_unstarted(coroutine: Coroutine[Any, Any, Any]) -> bool:

@@ -16,7 +16,6 @@ import trio
 
 from ..base.frames import await_chain, awaited_object
 from ..base.origins import Owner, find_origin
-from ..engines.host_errors import unwrap_group
 from ..http.client import HttpCalls
 from ..injecting.targeting import AWAIT
 from ..machine import Machine
@@ -71,9 +70,9 @@ class ClientTask:
         try:
             self.result = await watch_suspensions(self._coroutine, partial(self._pass_await, machine))
         except BaseException as error:
-            if not self._is_outcome(unwrap_group(error)):
+            if not self._is_outcome(error):
                 raise
-            self.error = unwrap_group(error)
+            self.error = error
         self.has_ended = True
 
     def _pass_await(self, machine: Machine) -> None:

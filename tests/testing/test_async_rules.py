@@ -9,6 +9,7 @@ import pytest
 import trio
 from hypothesis import Phase, assume, currently_in_test_context, note, settings
 from hypothesis import strategies as st
+from hypothesis.errors import UnsatisfiedAssumption
 from hypothesis.stateful import Bundle, initialize, invariant, multiple, rule
 
 from killpoint import Cluster, ClusterMachine, Scenario, ScenarioError, Unknown, faults, operation, unique
@@ -228,6 +229,27 @@ def test_initializers_bundles_and_plain_members_work_with_async_rules():
 
     explore(Mixed, 8)
     assert checked
+
+
+@pytest.mark.parametrize(
+    ("errors", "chosen"),
+    [
+        ((UnsatisfiedAssumption, UnsatisfiedAssumption), UnsatisfiedAssumption),
+        ((UnsatisfiedAssumption, AssertionError), AssertionError),
+        ((AssertionError, ScenarioError), ScenarioError),
+    ],
+)
+def test_the_gravest_exception_of_several_tasks_decides(errors, chosen):
+    async def fail(kind):
+        raise kind
+
+    async def fail_together(_state):
+        async with trio.open_nursery() as nursery:
+            for kind in errors:
+                nursery.start_soon(fail, kind)
+
+    with pytest.raises(chosen):
+        play(fail_together)
 
 
 async def forget_await(state):
