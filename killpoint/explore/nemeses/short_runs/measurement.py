@@ -11,6 +11,8 @@ from collections.abc import Callable, Hashable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from random import Random
 
+from msgspec.structs import replace
+
 from ....sim.fault import AT_ONCE, FaultMix
 from ....sim.faults import Kill, Partition
 from ....sim.faults.contract import Contract
@@ -216,8 +218,16 @@ class _Watcher(Caller):
         self._write_through(self._ctx.hosts, is_outage=False)
         return Reaction(part.hosts, outage, self._collect(), failover)
 
+    def _pin_arguments(self, write: Attempt) -> OperationSpec:
+        """Return the main write with the arguments of an earlier call, except for the host that it asks."""
+        same = {name: [value] for name, value in write.call.arguments.items() if value not in self._ctx.hosts}
+        return replace(self.main, arguments={**self.main.arguments, **same})
+
     def _write_through(self, hosts: Sequence[str], *, is_outage: bool = True) -> float | None:
-        """Write at growing intervals while the system reacts.  Return the seconds until a write has succeeded, or None."""
+        """Repeat one write until it succeeds, and watch while the system reacts.  Return the seconds until that success, or None.
+
+        Only time may explain a new site or a success.  Other arguments could reach other code, or another shard.
+        """
         world, log = self.run.world, self.run.world.event_log
         first_work = log.work
         attempts: list[Attempt] = []
@@ -232,7 +242,9 @@ class _Watcher(Caller):
                 break
             if quiet > max(self.longest_timer, self._ctx.scenario.calm) and log.work > first_work + 3 * _QUIET_WORK:
                 break
-            attempts += filter(None, [self.start(self.main, self.first, hosts)])
+            if served is None:
+                spec = self._pin_arguments(attempts[0]) if attempts else self.main
+                attempts += filter(None, [self.start(spec, self.first, hosts)])
             pause = max(0.4 * elapsed, 6 * LATENCY) if served is None else max(elapsed, self.period)
             self.wait_within(pause, _QUIET_WORK, is_newly_served)
             if is_newly_served():

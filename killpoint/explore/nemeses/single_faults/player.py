@@ -55,11 +55,7 @@ def measure_unit(ctx: Context, target: str = "") -> float:
     duration = ctx.scenario.mutant(ctx.header.mutant).run_for
     if not ctx.has_calls:
         return max(duration or ctx.calibration.programs.seconds, LATENCY)
-    failover = None
-    if is_replicated(ctx.scenario):
-        failover = ctx._kp_measure_reaction(target)
-        if ctx.election_seconds is None:  # a brief reaction does not show how long the clients wait
-            failover = max(failover or 0.0, 1.0)
+    failover = ctx._kp_measure_reaction(target) if is_replicated(ctx.scenario) else None
     return min(max(failover or 1.0, 0.1), (duration or inf) / (2 * _FAULT_UNITS))
 
 
