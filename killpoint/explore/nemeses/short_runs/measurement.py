@@ -202,16 +202,18 @@ class _Watcher(Caller):
         self.await_service()
         began = run.world.now
         self.call(self.main, self.first)
-        usual = run.world.now - began
+        promptly = 2 * (run.world.now - began) + 2 * LATENCY
         is_system = host in self._ctx.hosts
         self._begin(known)
         self._timers.longest_life = 0.0
         number = run.begin(Partition(target=host, outsiders=True, clients=True) if is_system else Kill(target=host))
         served = self._write_through([other for other in self._ctx.hosts if other != host])
-        failover = served if served is not None and served > 2 * usual + 2 * LATENCY else None
+        failover = served if served is not None and served > promptly else None
         timeout = self._timers.longest_life if self._timers.longest_life > self.period + LATENCY else 0.0
         self._last_new = max(self._last_new, self._began + max(failover or 0.0, timeout))
         outage = self._collect()
+        if outage.seconds <= promptly:  # only the write has reached new sites, so a lease may still end unseen
+            outage = outage._replace(seconds=0.0)
         self._begin(self._counter.seen)
         run.end([number])
         run.inject(Kill(target=host, duration=AT_ONCE))

@@ -212,8 +212,10 @@ class PlanPlayer(Caller):
 
     def _measure_length(self, outage: Outage) -> float:
         seconds = max(part.outage.seconds for part in self._list_parts(outage.host))
-        if outage.length is Length.TIMERS or seconds < self._reactions.period:
+        if outage.length is Length.TIMERS:
             seconds = max(self._reactions.longest_timer, *(part.outage.seconds for part in self._reactions.parts))
+        elif seconds < self._reactions.period:  # no reaction was seen
+            seconds = max(self._reactions.longest_timer, self._reactions.period)
         return self._extend(seconds)
 
     def _wait(self, seconds: float, is_done: Callable[[], bool] = bool) -> None:
