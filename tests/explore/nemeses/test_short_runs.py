@@ -136,6 +136,37 @@ def test_a_fault_is_scaled_by_its_own_target():
     assert ctx._kp_measure_reaction("n1") > DEAD_AFTER > ctx._kp_measure_reaction("coord")
 
 
+async def serve_shard(host):
+    """Reach new code with the tenth value, as a compaction does."""
+    values = set()
+    while True:
+        message = await host.receive()
+        values.add(message.body)
+        if len(values) == 10:
+            await host.disk.write("compacted", b"")
+        message.reply(None)
+
+
+class Shards(Scenario):
+    hosts = dict.fromkeys(("s0", "s1", "s2"), serve_shard)
+    faults = faults.partitions()
+
+    @operation(value=unique)
+    async def write(self, client, value):
+        await client.request(f"s{value % 3}", value, timeout=1.0)
+
+
+def test_other_arguments_of_later_writes_are_neither_a_failover_nor_a_reaction():
+    calibration = calibrate(Shards)
+    assert calibration.election_seconds is None
+    assert {part.outage.seconds for part in calibration.reactions.parts} == {0.0}
+
+
+def test_an_outage_that_nothing_reacts_to_outlasts_the_timers():
+    actions = [action for number in range(6) for action in draw(Shards, number).schedule.actions if isinstance(action, Inject)]
+    assert sum(action.fault.duration > 1.0 for action in actions) > len(actions) / 3
+
+
 def test_a_stale_read_of_an_idle_client_is_found():
     record = search(LocalReads, seed=1, examples=60, nemesis="short-runs")
     assert record.failure.name.startswith("Linearizable")
