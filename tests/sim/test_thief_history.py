@@ -80,6 +80,7 @@ def list_revocations(record):
     return [(each.process, each.argument, each.outcome.value) for each in record.history.operations if each.function == "revoke"]
 
 
+@pytest.mark.smoke
 def test_an_exact_model_accepts_a_correct_server():
     statuses = set()
     search(Keys, seed=1, examples=25, each=lambda _number, record: statuses.add(record.status))

@@ -59,6 +59,7 @@ def test_state():
 
 @pytest.mark.parametrize("error", ["AssertionError", "KeyError", "BrokenPipeError"])
 @pytest.mark.parametrize("daemon", [False, True])
+@pytest.mark.smoke
 def test_the_exception_of_a_thread_that_was_not_joined_fails(pytester, error, daemon):
     pytester.makepyfile(LATE.format(error=error, daemon=daemon, settings=""))
     result = pytester.runpytest_subprocess()
@@ -178,6 +179,7 @@ def test_the_state_of_an_installed_decorator_only_warns(pytester, monkeypatch, f
     ("callee", "severity"),
     [("Counting(int)", "warning"), ("Counting(Tickets())", "unknown"), ("counting(Tickets())", "unknown"), ("Application()", "unknown")],
 )
+@pytest.mark.smoke
 def test_an_installed_wrapper_excuses_only_its_own_state(pytester, monkeypatch, callee, severity):
     (pytester.mkdir("site-packages") / "counted.py").write_text(DECORATOR)
     monkeypatch.setenv("PYTHONPATH", str(pytester.path / "site-packages"), prepend=os.pathsep)

@@ -68,6 +68,7 @@ UNKNOWN = [("recovery-unconfirmed", "unknown")]
 
 @pytest.mark.parametrize(("deadline", "seconds"), [(5.0, 30 * 86400.0), (30.0, 60.0), (600.0, 3600.0)])
 @pytest.mark.parametrize("errors", [5, BY_ROUNDS, BY_BURST], ids=["at once", "by the rounds", "by a burst"])
+@pytest.mark.smoke
 def test_a_mask_that_expires_fails_under_every_deadline(errors, seconds, deadline):
     assert summarize(play(errors=errors, seconds=seconds, deadline=deadline)) == "NoHang"
 
@@ -105,6 +106,7 @@ def test_a_repair_long_after_a_short_deadline_does_not_confirm_rounds_that_mask(
 
 
 @pytest.mark.parametrize(("errors", "doubts"), [(BY_ROUNDS, []), (BY_BURST, [("stuck-operation", "warning")])])
+@pytest.mark.smoke
 def test_an_idle_timeout_hides_neither_a_repair_nor_a_mask(errors, doubts):
     assert summarize(play(errors=errors, idle=300.0)) == doubts
     assert summarize(play(errors=errors, idle=300.0, seconds=3600.0)) == "NoHang"
