@@ -35,6 +35,7 @@ class WorldConfig(msgspec.Struct, frozen=True, kw_only=True):
     persistence: str = POSIX
     repeatable: bool = True
     fresh_threads: bool = False
+    presents_all_keys: bool = False
     shared_lead: bool = False
     wall_clock_start: int | None = None
     reload: frozenset[str] = frozenset()

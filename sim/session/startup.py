@@ -84,6 +84,7 @@ def build_config(scenario: Scenario, header: Schedule, shared: SharedState | Non
         uptime=header.uptime,
         persistence=header.persistence,
         fresh_threads=header.fresh_threads,
+        presents_all_keys=header.presents_all_keys,
         repeatable=header.repeatable,
         shared_lead=header.shared_lead,
         wall_clock_start=header.wall_clock_start,

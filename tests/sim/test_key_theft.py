@@ -13,6 +13,7 @@ from killpoint.explore.campaign import search
 from killpoint.explore.campaign.preflight import find_declaration_doubts
 from killpoint.properties import Agreement, Converges, Observe, RevocationEnforced, Status, Verdict
 from killpoint.report.handled import unanswered_lines
+from killpoint.sim import codec
 from killpoint.sim.session import run
 
 pytestmark = pytest.mark.medium
@@ -235,3 +236,45 @@ def test_a_report_names_the_file_that_the_thief_did_not_find():
     record = steal_twice(vary(steal=steal))
     assert record.status is Status.UNKNOWN
     assert "No such file or directory on a: '/etc/typo.pem' at " in unanswered_lines(record)[0]
+
+
+async def keyring(host, forgotten=None):
+    """Reject the revoked keys.  After four seconds, accept the `forgotten` one again."""
+    revoked, began = set(), trio.current_time()
+    while True:
+        message = await host.receive()
+        kind, key = message.body
+        if kind == "revoke":
+            revoked.add(key)
+        message.reply(key not in revoked or (key == forgotten and trio.current_time() > began + 4.0))
+
+
+class Keyring(Tokens):
+    hosts = {"a": keyring}
+    keys = tuple("pqrstu")
+    run_for = 6.0
+
+    async def steal(self, host, name):
+        return name, SECRET
+
+    async def present(self, host, verifier, key, secret, claim):
+        return await host.request(verifier, ("check", key), timeout=0.2)
+
+    async def revoke(self, host, revoker, key):
+        await host.request(revoker, ("revoke", key), timeout=0.2)
+
+
+SIX_THEFTS = Schedule("test", 1, tuple(Inject(0.1, faults.CompromiseKey(key, duration=0.1)) for key in Keyring.keys))
+
+
+@pytest.mark.parametrize("key", Keyring.keys)
+def test_each_rejected_key_keeps_getting_a_turn(key):
+    record = run(SIX_THEFTS, vary(Keyring, hosts={"a": partial(keyring, forgotten=key)}))
+    assert record.failure.signature == ("RevocationEnforced", "accepted-after-revocation")
+
+
+def test_only_the_thief_of_an_older_file_presents_every_key_in_each_round():
+    text = codec.encode(SIX_THEFTS)
+    new, old = (codec.decode(each.encode(), "file").schedule for each in (text, text.replace(codec.FORMAT, "killpoint.schedule/8")))
+    assert codec.decode(codec.encode(old).encode(), "file").schedule == old
+    assert 2 * run(new, Keyring).statistics.events < run(old, Keyring).statistics.events
