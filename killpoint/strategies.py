@@ -48,4 +48,4 @@ def schedules(
     require_sources(scenario.mutant(mutant).operations())
     check_nemesis(scenario, nemesis if isinstance(nemesis, str) else None, mutant=mutant)
     reference = reference_to(scenario)
-    return GeneratedSchedules(scenario, mutant, budget, nemesis, lambda generated, **_: generated.schedule.replace(scenario=reference))
+    return GeneratedSchedules(scenario, mutant, budget, nemesis, lambda generated: generated.schedule.replace(scenario=reference))

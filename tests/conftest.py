@@ -147,14 +147,6 @@ def only_slow_tests_run_long(request: pytest.FixtureRequest) -> Iterator[None]:
         yield
 
 
-@pytest.fixture(autouse=True)
-def no_check_was_stopped() -> None:
-    """Clear the flag of an earlier test's stopped check, as each command and machine does.  Many tests call the search directly."""
-    from killpoint.properties._support.interruption import check_watcher
-
-    check_watcher.stopped = False
-
-
 @pytest.hookimpl(wrapper=True)
 def pytest_make_collect_report(collector: pytest.Collector) -> Generator[None, object, object]:
     """Let one worker at a time import a test module.  The others then load its bytecode, instead of all compiling it at once."""

@@ -18,7 +18,8 @@ from multiprocessing import get_context
 
 from benchmarks.support.command import Parser, Table
 from killpoint import Call, Client, Host, Scenario, Schedule, operation, unique
-from killpoint.explore.campaign.batch import Campaign, run_for_parent
+from killpoint.explore.campaign.remote import Campaign, run_for_parent
+from killpoint.explore.campaign.tasks import Task
 from killpoint.properties import Complete, Linearizable, Register
 from killpoint.properties._support.gc_control import gc_frozen
 from killpoint.sim.session import run
@@ -83,7 +84,8 @@ def measure_rates(rounds: int) -> list[float]:
 
 def explore_batch(first: int) -> None:
     """Run one batch of schedules."""
-    run_for_parent(Campaign("civictrust", 1), first, first + BATCH)
+    for number in range(first, first + BATCH):
+        run_for_parent(Campaign("civictrust", 1), [Task(number)])
 
 
 def spin(_: int) -> None:

@@ -13,15 +13,14 @@ import pickle
 import sys
 import traceback
 from collections.abc import Callable, Generator, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack
 from functools import partial
 from multiprocessing.connection import Connection
 
-from ..explore.campaign.check_timeout import make_check_timer, monitor_checks
-from ..explore.campaign.sampling_timer import sample_main_thread
+from ..explore.campaign.check_timeout import limit_checks, make_check_timer
+from ..explore.support.limits import has_cut_check
 from ..explore.support.workers import Worker, WorkerDiedError, WorkerError, messages
 from ..properties._support.gc_control import gc_frozen
-from ..properties._support.interruption import check_watcher
 from ..sim.activation.patching import rebind_imported_names
 from ..sim.base.user_errors import AuthorError
 from ..sim.scenario import ScenarioError
@@ -47,21 +46,13 @@ def execute(plan: Plan, runs: int, jobs: int, stop: Callable[[], bool]) -> Gener
         yield from _run_in_workers(plan, runs, min(jobs, runs), stop) if jobs > 1 else _run_in_this_process(plan, runs, stop)
 
 
-@contextmanager
-def _time_limit() -> Iterator[None]:
-    """Leave a property undecided if it takes too long on one run, as `killpoint explore` does."""
-    patience = make_check_timer(lambda _line: None)
-    with monitor_checks(patience), sample_main_thread(patience.enforce_limit):
-        yield
-
-
 def _run_in_this_process(plan: Plan, runs: int, stop: Callable[[], bool]) -> Iterator[Rows]:
-    with _time_limit():
+    with limit_checks(make_check_timer(lambda _line: None)):
         for number in range(runs):
             if stop():
                 return
             rows = plan.rows(number)
-            if not check_watcher.stopped:  # else the interrupt cut a check short, so a replay would give other verdicts
+            if not has_cut_check():  # else the interrupt cut a check short, so a replay would give other verdicts
                 yield rows
 
 
@@ -86,9 +77,8 @@ def _run_in_workers(plan: Plan, runs: int, jobs: int, stop: Callable[[], bool]) 
 
 def _answer_runs(plan: Plan, parent: Connection) -> None:
     """Send the rows of each run whose number the parent sends, until it sends None."""
-    check_watcher.stop = lambda: False
     sys.stdin = io.StringIO()  # a breakpoint must not read from the parent's terminal
-    with _time_limit():
+    with limit_checks(make_check_timer(lambda _line: None)):
         for number in iter(parent.recv, None):
             try:
                 answer: Rows | Exception = plan.rows(number)

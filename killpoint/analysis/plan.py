@@ -70,7 +70,7 @@ class Plan:
     budget: str | None
     nemesis: str | NemesisLike | None
     load: Load | None
-    state: SearchState[None]
+    state: SearchState
 
     def generate(self, number: int) -> Generated:
         """Return the schedule of a run and the names of its nemeses."""

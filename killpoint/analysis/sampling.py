@@ -89,7 +89,7 @@ def sample(
     seed, steady = _whole("seed", seed, least=0), _load(load, clients, duration)
     if isinstance(nemesis, str):
         check_nemesis(kind, nemesis, mutant=mutant)
-    state = SearchState[None](kind, make_empty_tally(kind, mutant, nemesis), seed, keeps_runs=False)
+    state = SearchState(kind, make_empty_tally(kind, mutant, nemesis), seed, keeps_runs=False)
     plan = Plan(kind, reference, seed, mutant, budget, nemesis, steady, state)
     results: list[Rows] = []
     meter = Progress(clean(kind.label()), runs, shown=progress)

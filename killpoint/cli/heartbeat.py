@@ -8,9 +8,8 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
-from ..explore.campaign.check_timeout import BRIEF, LONGEST, make_check_timer, monitor_checks
+from ..explore.campaign.check_timeout import BRIEF, LONGEST, limit_checks, make_check_timer
 from ..explore.campaign.profiler import Sampler, advise, strip_events
-from ..explore.campaign.sampling_timer import sample_main_thread
 from .arguments import UsageError
 from .console import bind_stderr, tell_progress
 
@@ -78,5 +77,5 @@ def watch_progress(judging: float = LONGEST) -> Iterator[Heartbeat]:
     except ValueError as error:
         raise UsageError(str(error)) from None
     heartbeat = Heartbeat(tell_progress, lambda: patience.tells)
-    with monitor_checks(patience), sample_main_thread(patience.enforce_limit, heartbeat.sampler.record_sample):
+    with limit_checks(patience, heartbeat.sampler.record_sample):
         yield heartbeat

@@ -15,18 +15,11 @@ from types import FrameType, TracebackType
 from typing import Self
 
 from ..explore.campaign.abandon import SHOW_CURSOR
-from ..properties._support.interruption import check_watcher
+from ..explore.support.limits import Limits, is_interrupted
 from .arguments import INTERRUPTED
 from .streams import write_unbuffered
 
 __all__ = ["Interruptible", "is_interrupted"]
-
-_entered: list[Interruptible] = []
-
-
-def is_interrupted() -> bool:
-    """Return True if the command that is running has received Ctrl-C or SIGTERM."""
-    return any(_entered)
 
 
 class Interruptible:
@@ -36,10 +29,14 @@ class Interruptible:
     """
 
     def __init__(self) -> None:
-        self.requested = False
+        self._limits = Limits()
         self._stderr = sys.stderr  # a run redirects it
         self._before: dict[signal.Signals, object] = {}
-        self._stop = check_watcher.stop
+
+    @property
+    def requested(self) -> bool:
+        """True after the first signal."""
+        return self._limits.reason is not None
 
     def __bool__(self) -> bool:
         return self.requested
@@ -49,15 +46,13 @@ class Interruptible:
         return self.requested
 
     def __enter__(self) -> Self:
-        _entered.append(self)
-        self._stop, check_watcher.stop = check_watcher.stop, self
+        self._limits.__enter__()
         if threading.current_thread() is threading.main_thread():
             self._before = {number: signal.signal(number, self._handle_signal) for number in (signal.SIGINT, signal.SIGTERM)}
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
-        _entered.remove(self)
-        check_watcher.stop = self._stop
+        self._limits.__exit__()
         for number, before in self._before.items():
             signal.signal(number, before)  # type: ignore[arg-type]  # returned by signal.signal
 
@@ -66,5 +61,5 @@ class Interruptible:
             # Exit without raising.  A host's program would receive the exception, and the run would count as its crash.
             write_unbuffered(self._stderr, f"{SHOW_CURSOR if self._stderr.isatty() else ''}aborted\n")
             os._exit(INTERRUPTED)
-        self.requested = True
+        self._limits.interrupt()
         write_unbuffered(self._stderr, "\nstopping; Ctrl-C again aborts\n")

@@ -10,9 +10,9 @@ from contextlib import ExitStack
 
 from msgspec.structs import replace
 
-from ..explore.campaign.batch import Campaign
 from ..explore.campaign.check_timeout import BRIEF
 from ..explore.campaign.executors import Pool, cluster
+from ..explore.campaign.remote import Campaign
 from ..explore.catalog import with_faults, with_persistence
 from ..explore.generate import check_nemesis
 from ..explore.safeguards.finder import Program

@@ -55,4 +55,4 @@ class GeneratedSchedules[T](WeightedStrategy[T]):
         )
         noise = schedule.noise if draw_boolean(KEEP) else Noise()
         actions = drop_needless_keys(action for action in pin_choices(schedule.actions) if draw_boolean(KEEP))
-        return self._wrap(Generated(schedule.replace(noise=noise, actions=actions), nemeses), simplest=not number)
+        return self._wrap(Generated(schedule.replace(noise=noise, actions=actions), nemeses))

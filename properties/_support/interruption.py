@@ -57,10 +57,6 @@ class CheckListener(Protocol):
 class _ListenerState:
     def __init__(self) -> None:
         self.listener: CheckListener | None = None
-        self.stop: Callable[[], bool] = lambda: False
-        """Returns True once a stop was requested.  The current check should then end undecided."""
-        self.stopped = False
-        """Whether a stop request left a check undecided."""
         self.outside_hosts: Callable[[], AbstractContextManager[None]] = nullcontext
         """Gives a block the real operating system, even if a simulated host has started the check."""
 

@@ -8,7 +8,7 @@ A run is **suspected** once it has shown a violation or unanswered calls, and wa
 at once, and may end the confirmation by the real time.
 
 The allowance never changes a run or a verdict.  A run that stays within it equals its replay.  Any other run is abandoned without a
-record, so that no measurement keeps a part of it, and the search defers its schedule (`explore/campaign/deferral.py`).
+record, so that no measurement keeps a part of it, and the search defers its schedule (`explore/campaign/driver.py`).
 """
 
 from __future__ import annotations
@@ -66,6 +66,9 @@ class Overseer(Protocol):
 
     def is_overdue(self) -> bool:
         """Return True if the confirmation must end."""
+
+    def extend(self) -> bool:
+        """Return True if a confirmation that has spent its allowance or its time may continue, without a limit on work."""
 
 
 @dataclass
@@ -170,9 +173,13 @@ def check_allowance(work: int = 0) -> None:
         return
     if account.is_limited:
         account.spent += work
-    if is_overdue or account.spent > ALLOWANCE:
-        account.is_spent = True
-        raise AllowanceSpent
+    if not is_overdue and account.spent <= ALLOWANCE:
+        return
+    if account.overseer is not None and account.overseer.extend():
+        account.is_limited, account.spent = False, 0
+        return
+    account.is_spent = True
+    raise AllowanceSpent
 
 
 def watch_work(world: World) -> None:

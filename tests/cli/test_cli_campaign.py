@@ -14,7 +14,6 @@ from sys import executable
 import pytest
 from cli_runs import REGISTER, Killpoint
 
-from killpoint.explore.campaign.batch import Batch
 from killpoint.explore.campaign.results import Results
 from killpoint.explore.support import sources
 
@@ -43,11 +42,12 @@ def test_a_campaign_continues_after_failures_and_groups_them(killpoint: Killpoin
 def test_an_interrupted_campaign_resumes_with_the_missing_schedules(killpoint: Killpoint, monkeypatch: pytest.MonkeyPatch) -> None:
     arguments = ("explore", "explore_scenarios.py:OneServer", "--examples", 30, "--results", "found.db")
     add = Results.add
+    monkeypatch.setattr("killpoint.cli.explore_results._STORE_EVERY", 0.0)
 
-    def add_and_press(self: Results, seed: int, batch: Batch) -> None:
+    def add_and_press(self: Results, *arguments) -> None:
         if not self.seeds():
             signal.raise_signal(signal.SIGINT)  # Ctrl-C at the first unsaved batch; a second Ctrl-C would abort
-        add(self, seed, batch)
+        add(self, *arguments)
 
     with monkeypatch.context() as patch:
         patch.setattr(Results, "add", add_and_press)

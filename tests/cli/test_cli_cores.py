@@ -12,6 +12,7 @@ import pytest
 from cli_runs import Killpoint
 
 from killpoint.cli import cores, explore
+from killpoint.cli.campaign_source import CampaignSource
 from killpoint.cli.cores import count_usable_cores, is_worth_workers
 from killpoint.explore.calibration import RUNS
 from killpoint.explore.generate import generate
@@ -41,17 +42,17 @@ class Late(Scenario):
 @pytest.fixture
 def handovers(monkeypatch: pytest.MonkeyPatch) -> list[int]:
     """Move to two workers as early as possible, and list the first schedule that each pool gets."""
-    firsts, tallies_of = [], explore.tallies_of
+    firsts, open_runner = [], CampaignSource.open_runner
 
-    def note_first(pool, campaign, first, *arguments, **keywords):
-        firsts.append(first)
-        return tallies_of(pool, campaign, first, *arguments, **keywords)
+    def note_first(source, limits):
+        firsts.append(source.driver.next)
+        return open_runner(source, limits)
 
     monkeypatch.setattr(explore, "is_worth_workers", lambda **_: True)
     monkeypatch.setattr(explore, "count_usable_cores", lambda: 2)
-    monkeypatch.setattr("killpoint.cli.explore_results.count_usable_cores", lambda: 2)
+    monkeypatch.setattr("killpoint.cli.campaign_source.count_usable_cores", lambda: 2)
     monkeypatch.setattr(explore, "is_traced", lambda: False)  # coverage may be tracing
-    monkeypatch.setattr(explore, "tallies_of", note_first)
+    monkeypatch.setattr(CampaignSource, "open_runner", note_first)
     return firsts
 
 
@@ -102,7 +103,7 @@ def test_workers_are_not_given_code_that_was_edited_meanwhile(killpoint: Killpoi
     os.utime("explore_scenarios.py")  # the module may stay loaded
     assert handovers == []
     assert (ended.code, ended.document["next"]) == (0, RUNS + 3)
-    assert re.search("stays in one process, because .*explore_scenarios.* has changed", ended.err)
+    assert re.search("continues in one process, because .*explore_scenarios.* has changed", ended.err)
 
 
 @pytest.mark.parametrize(

@@ -15,9 +15,11 @@ import pytest
 from cli_runs import Killpoint
 
 from killpoint.explore.campaign import executors as pools
-from killpoint.explore.campaign.batch import Batch, Campaign
+from killpoint.explore.campaign.remote import Campaign, LoadedCode
 from killpoint.explore.campaign.results import Results, ResultsError
+from killpoint.explore.campaign.tasks import Finished
 from killpoint.explore.support.sources import LocalSources, ModuleSource
+from killpoint.report.campaigns.stats import Tally
 
 pytestmark = pytest.mark.slow
 
@@ -148,9 +150,9 @@ def test_results_do_not_resume_after_a_helper_has_changed(killpoint: Killpoint) 
 
 def test_a_batch_of_code_that_was_edited_during_the_campaign_is_not_entered() -> None:
     with Results.of(Path("found.db"), Campaign("cell.py:Cell", 0), "code") as results:
-        results.add(0, Batch(0, sources={"helper": ModuleSource("helper.py", "before")}))
+        results.add(0, {0: Finished(Tally(), LoadedCode({"helper": ModuleSource("helper.py", "before")}))}, Tally())
         with pytest.raises(ResultsError, match="helper changed during the campaign"):
-            results.add(1, Batch(0, sources={"helper": ModuleSource("helper.py", "after")}))
+            results.add(1, {0: Finished(Tally(), LoadedCode({"helper": ModuleSource("helper.py", "after")}))}, Tally())
         assert list(results.seeds()) == [0]
 
 

@@ -9,14 +9,11 @@ from pathlib import Path
 import pytest
 
 from killpoint import Cluster, Schedule, machine
-from killpoint.cli import batches
-from killpoint.explore.campaign.batch import Batch
 from killpoint.explore.catalog import find_scenario
 from killpoint.explore.determinism.confirm import confirm_meanwhile
 from killpoint.explore.explain import failure
 from killpoint.explore.storage.schedule_files import save
 from killpoint.explore.support.options import ExploreOptions, use
-from killpoint.report.campaigns.stats import Tally
 from killpoint.sim.schedule import Call
 from killpoint.sim.session import run
 from killpoint.testing.errors import NothingSucceededError, PropertyFailedError
@@ -209,11 +206,6 @@ def test_a_crash_sweep_whose_calls_all_fail_is_unknown(killpoint):
     assert ended.code == 2
     assert "ping ended with Failed: status 403" in ended.out
     assert "To see one call: " in ended.out
-
-
-def test_a_stopped_search_does_not_count_the_batches_after_a_missing_one(monkeypatch):
-    monkeypatch.setattr(batches, "batches", lambda *_, **__: iter([(4, Batch(4, [Tally()]))]))
-    assert list(batches.tallies_of(None, None, 0, 100)) == []
 
 
 @pytest.mark.medium

@@ -15,7 +15,8 @@ from hypothesis.database import DirectoryBasedExampleDatabase
 from hypothesis.stateful import initialize
 
 from killpoint import ClusterMachine, Failed, Run, Scenario, faults, load, operation
-from killpoint.explore.campaign.batch import Campaign, run_batch
+from killpoint.explore.campaign.remote import Campaign, run_for_parent
+from killpoint.explore.campaign.tasks import Task
 from killpoint.explore.crashes.results import SweepTally, SweepViolation, save_sweep_state
 from killpoint.explore.safeguards.jobs import _summarize
 from killpoint.explore.safeguards.progress import Progress
@@ -261,7 +262,8 @@ def test_a_failure_that_no_file_can_hold_is_reported(killpoint, monkeypatch):
     assert ended.code == 1, ended.err
     assert "stopped by ***" in ended.out
     assert "Unsaved:  it does not read back" in ended.out
-    [failed] = run_batch(Campaign(scenario=f"{__file__}:Stopping", seed=1), 0, 1).failures
+    monkeypatch.setattr("gc.freeze", int)
+    failed = run_for_parent(Campaign(scenario=f"{__file__}:Stopping", seed=1), [Task(0)]).answer.outcomes[0].failure
     assert "unsaved: it does not read back" in failed.reason
 
 

@@ -10,7 +10,7 @@ from functools import partial
 
 import pytest
 
-from killpoint.explore.support.workers import Worker, WorkerDiedError, WorkerError, WorkerPool, answer_calls, messages
+from killpoint.explore.support.workers import Worker, WorkerDiedError, WorkerError, answer_calls, messages
 
 starts = pytest.mark.parametrize("start", [Worker.fork, pytest.param(Worker.spawn, marks=pytest.mark.slow)])
 
@@ -42,14 +42,6 @@ def test_leaving_the_block_ends_a_busy_worker() -> None:
         worker.send(signal.pause)
     with pytest.raises(ProcessLookupError):
         os.kill(pid, 0)
-
-
-@pytest.mark.slow
-def test_a_pool_reports_a_dead_worker() -> None:
-    pool = WorkerPool(1)
-    assert pool.submit(os.getpid).result() != os.getpid()
-    assert "exit code 3" in str(pool.submit(os._exit, 3).exception())
-    pool.close()
 
 
 @pytest.mark.slow

@@ -10,8 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from killpoint.explore.campaign.batch import Batch, Campaign
+from killpoint.explore.campaign.remote import Campaign, LoadedCode
 from killpoint.explore.campaign.results import Results
+from killpoint.explore.campaign.tasks import Finished
 from killpoint.explore.catalog import find_scenario
 from killpoint.explore.crashes.results import SweepTally, load_sweep_state, save_sweep_state
 from killpoint.explore.safeguards.progress import Progress
@@ -23,6 +24,7 @@ from killpoint.explore.support import import_path
 from killpoint.explore.support.local_records import load_record, store_record
 from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.explore.support.sources import LoadedSources, ModuleSource, digest_file
+from killpoint.report.campaigns.stats import Tally
 from killpoint.sim import codec
 from killpoint.sim.base.opened_files import OPENED
 from killpoint.sim.schedule import Schedule
@@ -147,7 +149,7 @@ def store_campaign(path, sources):
     campaign = Campaign("shared_shop.py:Shop", 0)
     with Results.of(path, campaign, "") as results:
         for seed, name in enumerate(sources):
-            results.add(seed, Batch(0, sources={name: sources[name]}))
+            results.add(seed, {0: Finished(Tally(), LoadedCode({name: sources[name]}))}, Tally())
     return lambda: Results.of(path, campaign, "").close()
 
 
@@ -158,7 +160,7 @@ def store_sweep(path, sources):
 
 def store_safeguards(path, sources):
     progress = Progress.load(path, "", "", may_discard=False)
-    progress.add_sources(Batch(0, sources=sources))
+    progress.add_sources(LoadedCode(sources))
     progress.save(path)
     return lambda: Progress.load(path, "", "", may_discard=False)
 

@@ -7,6 +7,7 @@ import sys
 import threading
 import time
 from contextlib import contextmanager, suppress
+from functools import partial
 from math import inf
 from types import SimpleNamespace
 from typing import ClassVar
@@ -14,12 +15,12 @@ from typing import ClassVar
 import pytest
 
 from killpoint import Scenario, faults, operation, unique
-from killpoint.explore.campaign import batch
-from killpoint.explore.campaign.batch import Batch
 from killpoint.explore.campaign.check_timeout import CheckTimer, make_check_timer
-from killpoint.explore.campaign.loop import search
+from killpoint.explore.campaign.loop import NumberedSchedules
+from killpoint.explore.campaign.remote import Campaign
 from killpoint.explore.campaign.search_state import SearchState
-from killpoint.explore.campaign.suspicions import Suspect, Suspicions
+from killpoint.explore.campaign.suspicions import Suspicions
+from killpoint.explore.campaign.tasks import Deferred, Task, answer_tasks, attempt
 from killpoint.explore.generate import calibrate, generate, generate_named
 from killpoint.explore.support import shortening, time_limits
 from killpoint.explore.support.shortening import Shortener
@@ -30,7 +31,7 @@ from killpoint.properties._support.interruption import Interrupted
 from killpoint.report.campaigns.single_faults import SingleFaultCounts
 from killpoint.report.campaigns.stats import Tally
 from killpoint.sim.record import HeldSteps
-from killpoint.sim.recovery import Suspicion, confirm_suspicions, report_suspicion
+from killpoint.sim.recovery import AllowanceSpent, Suspicion, confirm_suspicions, report_suspicion
 from killpoint.sim.schedule import Schedule
 from killpoint.sim.session import run
 
@@ -169,15 +170,11 @@ def search_once(tmp_path, seconds, nemesis, number=0):
     generate(Slow, 1, 0, nemesis="overlaps")  # the calibration must not use up the time
     suspicions = open_suspicions(tmp_path, seconds)
     suspicions.shortener.stops[-1] = ()  # the first schedule of a search is exempt
-    state = SearchState[None](Slow, Tally(), 1, suspicions)
-    records = []
-
-    def count(number, record):
-        records.append(record)
-        state.count(number, record)
-
-    search(Slow, seed=1, first=number, examples=number + 1, nemesis=nemesis, each=count, watch=suspicions.watch)
-    return records[0], state.tally, suspicions
+    state = SearchState(Slow, Tally(), 1, suspicions)
+    with suspicions.watch(number):
+        record, _ = NumberedSchedules(Slow, 1, nemesis=nemesis).run(number)
+    state.count(number, record)
+    return record, state.tally, suspicions
 
 
 @pytest.mark.medium
@@ -295,12 +292,15 @@ def test_the_first_schedule_is_whole_even_without_any_time(monkeypatch):
 
 @pytest.mark.medium
 @pytest.mark.usefixtures("clocks")
-def test_a_suspect_takes_the_stops_of_its_runs_to_the_parent(tmp_path):
-    _, _, worker = search_once(tmp_path, 0, "long-runs", number=1)
-    worker.open[1] = Suspect(1, "NoHang", "a call timed out")
-    parent = open_suspicions(tmp_path, 60)
-    parent.adopt(worker.hand_over())
-    assert parent.shortener.stops[1] == worker.shortener.stops[1] != (inf,)
+def test_a_deferred_schedule_takes_the_stops_of_its_runs_to_the_parent(tmp_path):
+    def run_and_spend(task):
+        Campaign("file.py:Slow", 1, nemesis="long-runs").run(state, task)
+        raise AllowanceSpent
+
+    state = SearchState(Slow, Tally(), 1, open_suspicions(tmp_path, 0))
+    answer = answer_tasks(state, run_and_spend, [Task(1), Task(2)])
+    assert answer.outcomes == {1: Deferred()}
+    assert answer.stops[1] == state.suspicions.shortener.stops[1] != (inf,)
 
 
 class Broken(Slow):
@@ -311,14 +311,14 @@ class Broken(Slow):
 
 @pytest.mark.medium
 @pytest.mark.usefixtures("clocks")
-def test_the_parent_repeats_the_shortened_schedule_that_has_failed_in_a_worker(tmp_path, monkeypatch):
-    monkeypatch.setattr(batch, "_load_scenario", lambda *_: Broken)
-    sent = batch.run_batch(batch.Campaign("file.py:Broken", 1, nemesis="long-runs", seconds=0.0, folder=str(tmp_path)), 1, 2)
-    assert sent.tallies[0].shortened == 1
-    parent = Suspicions(Broken, "file.py:Broken", tmp_path, "seed 1", print, limit=TimeLimit.by_default(1000, Broken))
-    parent.adopt(sent.list_suspects())
-    again = search(Broken, seed=1, first=1, examples=2, nemesis="long-runs", watch=parent.watch)
-    assert again.statistics.events == sent.tallies[0].events
+def test_the_parent_repeats_the_shortened_schedule_that_has_failed_in_a_worker(tmp_path):
+    campaign = Campaign("file.py:Broken", 1, nemesis="long-runs")
+    worker, parent = (SearchState(Broken, Tally(), 1, open_suspicions(tmp_path, seconds)) for seconds in (0, 1000))
+    sent = answer_tasks(worker, partial(campaign.run, worker), [Task(1)])
+    assert sent.outcomes[1].tally.shortened == 1
+    parent.suspicions.shortener.stops.update(sent.stops)
+    again = attempt(parent, partial(campaign.run, parent), Task(1))
+    assert again.failing.statistics.events == sent.outcomes[1].tally.events
 
 
 def test_all_last_turns_share_one_limit(tmp_path, clocks):
@@ -333,10 +333,9 @@ def test_all_last_turns_share_one_limit(tmp_path, clocks):
 
 @pytest.mark.parametrize(("ending", "has_doubt"), [({}, True), ({"has_failed": True}, False), ({"is_interrupted": True}, False)])
 def test_the_schedules_that_a_search_leaves_undecided_are_a_doubt(tmp_path, ending, has_doubt):
-    state = SearchState[None](Slow, Tally(), 1, open_suspicions(tmp_path, 60))
+    state = SearchState(Slow, Tally(), 1, open_suspicions(tmp_path, 60))
     state.deferred[3] = None
-    state.unfinished.update(Batch(4, [Tally()], stopped=True).list_unfinished(), Batch(8, [Tally()], is_abandoned=True).list_unfinished())
-    assert state.unfinished == {4, 9}
+    state.unfinished.update({4, 9})
     state.settle(4)
     state.close(**ending)
     expected = [("unfinished-run", "advice", "The time limit ended the search before it had decided schedule 3 of seed 1 and 1 other.")]

@@ -250,7 +250,7 @@ async def keyring(host, forgotten=None):
 
 
 class Keyring(Tokens):
-    hosts = {"a": keyring}
+    hosts = dict.fromkeys("a", keyring)
     keys = tuple("pqrstu")
     run_for = 6.0
 

@@ -16,7 +16,6 @@ import warnings
 from array import array
 from concurrent.futures import Future
 from configparser import ConfigParser
-from contextlib import suppress
 from datetime import date
 from decimal import Decimal
 from logging.handlers import BufferingHandler
@@ -29,12 +28,18 @@ from hypothesis import strategies as st
 from hypothesis.stateful import invariant, rule
 
 from killpoint import ClusterMachine, Scenario, faults, machine, operation
+from killpoint.explore.campaign.driver import Search, Source
+from killpoint.explore.campaign.search_state import SearchState
+from killpoint.explore.campaign.tasks import Finished, SentFailure
+from killpoint.explore.support.limits import Length, Limits
 from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.explore.support.workers import Worker
+from killpoint.report.campaigns.stats import Tally
+from killpoint.testing.doubts import open_suspicions
 from killpoint.testing.errors import NotDeterministicError
-from killpoint.testing.jobs.lookahead import Failure, Lookahead, LostWorkerError
+from killpoint.testing.jobs.fork_runner import LostWorkerError, open_fork_runner
 from killpoint.testing.jobs.obstacles import find_process_obstacle
-from killpoint.testing.machines.search import batches, config, progress
+from killpoint.testing.machines.search import config, progress
 
 pytestmark = [pytest.mark.medium, pytest.mark.skipif(bool(find_process_obstacle()), reason="this process cannot fork workers")]
 
@@ -171,11 +176,8 @@ def test_a_target_needs_one_job():
 
 
 def test_macos_does_not_fork(monkeypatch):
-    options = ExploreOptions(jobs=2)
     monkeypatch.setattr(sys, "platform", "darwin")
-    with Lookahead(options, (), str) as jobs:
-        assert jobs.take(1, iter(())) is None
-    assert "only on Linux" in options.notes["jobs"]
+    assert "only on Linux" in take_one(int)
 
 
 def test_the_warning_of_a_worker_reaches_the_test():
@@ -183,11 +185,33 @@ def test_the_warning_of_a_worker_reaches_the_test():
         explore(in_workers(lambda: warnings.warn("planted", stacklevel=1)))
 
 
+class Acts(Source):
+    """Tasks that call `act` in a worker, and do nothing in the test."""
+
+    def __init__(self, act, tasks, **options):
+        self.act, self.options = act, ExploreOptions(jobs=2, **options)
+        limits = Limits(Length(most=tasks))
+        self.state = SearchState(Echo, Tally(), 0, open_suspicions(self.options, Echo, "Echo", "seed 0", limit=limits.time))
+        self.search = Search(self, self.state, limits)
+
+    def run(self, _task):
+        return Finished(Tally())
+
+    def work(self, task):
+        self.act()
+        return self.run(task)
+
+    def open_runner(self, _limits):
+        return open_fork_runner(self.options, [self.act], self.state, self.work)
+
+    def decline(self, reason):
+        self.options.note_one_job(reason)
+
+
 def take_one(act, **options):
-    options = ExploreOptions(jobs=2, **options)
-    with Lookahead(options, [act], lambda _task: bool(act())) as jobs:
-        jobs.take(1, iter(()))
-    return options.notes.get("jobs", "")
+    source = Acts(act, 1, **options)
+    source.search.run()
+    return source.options.notes.get("jobs", "")
 
 
 class CodedWarning(UserWarning):
@@ -257,22 +281,9 @@ def test_a_logging_handler_sees_every_run(monkeypatch):
 
 
 def test_a_skip_in_a_worker_is_not_a_failure():
-    lines = []
-    options = ExploreOptions(jobs=2, tell=lines.append)
-
-    def skip(_task):
-        pytest.skip("planted")
-
-    with suppress(pytest.skip.Exception), Lookahead(options, (), skip) as jobs:
-        skip(jobs.take(1, iter([2])))
-    assert not lines
-
-
-def test_an_exception_of_only_a_workers_survey_fails_the_test(monkeypatch):
-    test, survey = os.getpid(), batches.survey_single_faults
-    monkeypatch.setattr(batches, "survey_single_faults", lambda *args, **more: survey(*args, **more) if os.getpid() == test else 1 / 0)
-    with pytest.raises(NotDeterministicError, match=r"survey of single faults.*ZeroDivisionError"):
-        explore(machine(Echo), examples=12)
+    source = Acts(lambda: pytest.skip("planted"), 2)
+    assert source.search.run() is None
+    assert not source.state.suspicions.close()
 
 
 def test_the_exception_of_a_finalizer_is_left_to_the_test():
@@ -299,21 +310,22 @@ def test_a_failure_that_only_a_worker_has_seen_fails_the_test(tmp_path):
 
 
 def test_ctrl_c_saves_a_later_failure_and_ends_the_workers(tmp_path):
-    def work(task):
-        if task == 1:
-            signal.pause()
-        return Failure("planted", f"{task}.json", str(os.getpid()))
+    class Interrupted(Acts):
+        def work(self, task):
+            if task.number == 0:
+                signal.pause()
+            return Finished(Tally(), failure=SentFailure(task.number, "Durable", "lost", "planted", 1, str(os.getpid())))
 
-    def interrupt():
-        if jobs._setbacks and not interrupts:
-            interrupts.append(True)
-            raise KeyboardInterrupt
+        def wait(self, runner):
+            if runner.holds_failure:
+                raise KeyboardInterrupt
 
-    interrupts = []
-    with pytest.raises(KeyboardInterrupt), Lookahead(ExploreOptions(jobs=2), (), work, interrupt) as jobs:
-        jobs.take(1, iter([2]))
+    source = Interrupted(int, 2)
+    with pytest.raises(KeyboardInterrupt):
+        source.search.run()
+    source.state.suspicions.close(is_interrupted=True)
     with pytest.raises(ChildProcessError):
-        os.waitpid(int((tmp_path / ".killpoint/2.json").read_text()), os.WNOHANG)
+        os.waitpid(int(next(tmp_path.glob(".killpoint/*-1.unshrunk.json")).read_text()), os.WNOHANG)
 
 
 @pytest.mark.parametrize("has_terminal", [False, True])

@@ -13,15 +13,14 @@ from small_systems import Correct
 from killpoint import ClusterMachine, Scenario, ScenarioError, Unknown, faults, operation, unique
 from killpoint.explore import generate
 from killpoint.explore.campaign import search
+from killpoint.explore.support.limits import Length, Reason
 from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.explore.support.shortening import Shortener
 from killpoint.sim.recovery import hangs
 from killpoint.sim.session import Session
 from killpoint.testing.errors import PropertyFailedError
-from killpoint.testing.machines.search.allotment import AIMED, EXPLORED, FREE, MIXED, Allotment, choose_shares
-from killpoint.testing.machines.search.batch import BatchResult
+from killpoint.testing.machines.search.allotment import AIMED, EXPLORED, FREE, MIXED, Allotment, RunResult, choose_shares
 from killpoint.testing.machines.search.failed_run import FailedRun
-from killpoint.testing.machines.search.length import Length
 from killpoint.testing.machines.search.progress import Progress
 
 pytestmark = pytest.mark.medium
@@ -74,7 +73,7 @@ def divide(kind, works, runs=400):
     allotment = Allotment(kind, 1, choose_shares(kind), results)
     for number in range(runs):
         row = allotment.find_turn(number).row
-        results[number] = BatchResult(works[row], None, is_unrepeatable=False)
+        results[number] = RunResult(works[row], None, is_unrepeatable=False)
         spent[row] += works[row]
     return {row: work / spent.total() for row, work in spent.items()}
 
@@ -98,7 +97,7 @@ def test_a_plan_does_not_depend_on_how_early_it_is_made():
         ahead = number
         while early.find_turn(ahead) is not None:
             ahead += 1
-        results[number] = BatchResult(number * 7919 % 20_000, None, is_unrepeatable=False)
+        results[number] = RunResult(number * 7919 % 20_000, None, is_unrepeatable=False)
     late = Allotment(Writing, 1, choose_shares(Writing), results)
     assert ahead > 48
     assert [early.find_turn(number) for number in range(40)] == [late.find_turn(number) for number in range(40)]
@@ -156,7 +155,7 @@ def test_a_schedule_keeps_its_time_limit_if_the_engine_has_to_follow_it(monkeypa
 
     cutoffs, start = [], Shortener.start
     monkeypatch.setattr(Shortener, "start", lambda self, **given: (cutoffs.append(start(self, **given)), cutoffs[-1])[1])
-    monkeypatch.setattr(Length, "is_enough", lambda _self, schedules, _seconds: schedules >= 2)
+    monkeypatch.setattr(Length, "find_reason", lambda _self, schedules, _seconds: Reason.USUAL_TIME if schedules >= 2 else None)
     explore(Waiting, None, nemesis="single-faults", profile_given=True)
     assert cutoffs[-1].limit is not None
 

@@ -9,10 +9,10 @@ import pytest
 
 from killpoint import Scenario, operation
 from killpoint.explore.support import time_limits
+from killpoint.explore.support.limits import Length
 from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.testing.machines.scenario_machine import machine
 from killpoint.testing.machines.search import config
-from killpoint.testing.machines.search.length import Length
 from killpoint.testing.machines.search.progress import Progress
 
 
@@ -66,7 +66,7 @@ def test_a_given_number_has_no_time_limit():
     ],
 )
 def test_a_default_search_ends_at_its_minimum_or_its_limit(schedules, seconds, is_enough):
-    assert Length(150, 1000, 30.0, 60.0).is_enough(schedules, seconds) == is_enough
+    assert (Length(150, 1000, 30.0, 60.0).find_reason(schedules, seconds) is not None) == is_enough
 
 
 def explore_with_share(monkeypatch, share, **given):

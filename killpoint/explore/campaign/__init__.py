@@ -1,4 +1,4 @@
-"""Run the numbered schedules of a scenario in batches, on one process or many, and store the results."""
+"""Run the numbered schedules of a scenario on one process or many, and store the results."""
 
 from importlib import import_module
 from typing import TYPE_CHECKING

@@ -15,13 +15,13 @@ from collections.abc import Callable, Container, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from types import FrameType
 
-from ...properties._support.interruption import check_watcher
 from ...sim.engines.debugging import is_traced
 from ...sim.engines.watchdog import watchdog
 from ...sim.interpose.current import stopped_by_debugger
 from ...sim.machine import MachineWorld
 from ...sim.world import open_worlds
 from ..storage.unfinished_runs import find_unfinished, save_unfinished
+from ..support.limits import Limits, is_interrupted
 from ..support.options import current
 from ..support.time_limits import TimeLimit, call_when_reached
 
@@ -58,20 +58,15 @@ def interruptible() -> Iterator[Callable[[], bool]]:
 
     The first one only sets a flag, because an exception in the middle of a run would reach the code of some host.
     """
-    requested = False  # setting an `Event` would take a lock in the handler
+    limits = Limits()
 
     def request(_number: int, _frame: FrameType | None) -> None:
-        nonlocal requested
-        if requested:
+        if limits.reason is not None:
             raise KeyboardInterrupt
-        requested = True
+        limits.interrupt()
 
-    stop, check_watcher.stop = check_watcher.stop, lambda: requested
-    try:
-        with _handle_ctrl_c(request):
-            yield check_watcher.stop
-    finally:
-        check_watcher.stop = stop
+    with limits, _handle_ctrl_c(request):
+        yield lambda: limits.reason is not None
 
 
 @contextmanager
@@ -113,17 +108,17 @@ def _report_unfinished(interrupt: BaseException) -> None:
 
 @contextmanager
 def abandon_at_sigterm() -> Iterator[None]:
-    """Inside the block, make SIGTERM abandon the runs of a worker process.  Its parent sends that signal, and so does `timeout`."""
+    """Inside the block, make SIGTERM end the runs and checks of a worker process.  Its parent sends that signal, and so does `timeout`."""
     if threading.current_thread() is not threading.main_thread():
         yield
         return
-    received: list[int] = []
-    before = signal.signal(signal.SIGTERM, lambda number, _frame: received.append(number))
+    limits = Limits()
+    before = signal.signal(signal.SIGTERM, lambda _number, _frame: limits.interrupt())
     try:
-        with abandon_runs(lambda: bool(received)):
+        with limits, abandon_runs(is_interrupted):
             yield
     finally:
-        if not received:  # if both send it, the second signal must not end the worker before it has answered
+        if limits.reason is None:  # if both send it, the second signal must not end the worker before it has answered
             signal.signal(signal.SIGTERM, before)
 
 

@@ -3,9 +3,9 @@
 A linearizability check can take exponential time, and a user's property may never finish.  An interrupted check gives the verdict `unknown`
 with a reason, and exploration continues.  The time limit never changes a valid or invalid verdict into the other.
 
-Killpoint's own searches poll the limit several times a second.  Inside `ticking` (`sampling_timer.py`), a signal also polls it, and can
-raise `Interrupted` in the middle of a user's slow specification.  The signal is not used under pytest, outside the main thread or on
-Windows.  A single long call into C cannot be interrupted.
+Killpoint's own searches poll the limit several times a second.  Inside `limit_checks`, a signal also polls it, and can raise `Interrupted`
+in the middle of a user's slow specification.  The signal is not used outside the main thread or on Windows.
+A single long call into C cannot be interrupted.
 """
 
 from __future__ import annotations
@@ -14,15 +14,18 @@ import os
 import time
 from collections import defaultdict
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
+from functools import wraps
 from types import FrameType
 
 from ...properties._support.interruption import CheckScope, Interrupted, check_watcher
 from ...sim.recording import Chronicle
+from ..support.limits import cut_check_if_due
 from ..support.time_limits import TimeLimit
-from .sampling_timer import TICK
+from .sampling_timer import TICK, sample_main_thread
 
-__all__ = ["BRIEF", "LONGEST", "CheckTimer", "check_time_limit", "make_check_timer", "monitor_checks", "seconds_in"]
+__all__ = ["BRIEF", "LONGEST", "CheckTimer", "check_time_limit", "ensure_check_limit", "limit_checks", "make_check_timer", "monitor_checks"]
+__all__ += ["seconds_in", "with_check_limit"]
 
 LONGEST = 60.0
 """The default time limit for checking one property on one run, in seconds.  It equals that of `killpoint check`."""
@@ -151,8 +154,7 @@ class CheckTimer:
         """Return the reason to interrupt a check that has run for `passed` seconds, or an empty string."""
         if passed >= self._limit and passed * self._time.rate >= self._limit:
             return f"not decided within {self._limit:g} s, which depends on the machine (KILLPOINT_JUDGING sets another limit)"
-        if passed >= GRACE and check_watcher.stop():
-            check_watcher.stopped = True
+        if passed >= GRACE and cut_check_if_due():
             return f"not decided when it was stopped, after {round(passed, 1):g} s"
         return ""
 
@@ -207,8 +209,33 @@ _BOOKKEEPING = tuple(
 def monitor_checks(patience: CheckTimer) -> Iterator[None]:
     """Install `patience` as the listener for all checks inside the block."""
     before, check_watcher.listener = check_watcher.listener, patience
-    check_watcher.stopped = False
     try:
         yield
     finally:
         check_watcher.listener = before
+
+
+@contextmanager
+def limit_checks(timer: CheckTimer, *callbacks: Callable[[FrameType | None], None]) -> Iterator[None]:
+    """Let `timer` interrupt every check inside the block, also one that never polls.  The `callbacks` get each sample too."""
+    with monitor_checks(timer), sample_main_thread(timer.enforce_limit, *callbacks):
+        yield
+
+
+def ensure_check_limit() -> AbstractContextManager[None]:
+    """Give the checks inside the block the usual limit, unless a command or a test has set one."""
+    if check_watcher.listener is not None:
+        return nullcontext()
+    return limit_checks(make_check_timer(lambda _line: None))
+
+
+def with_check_limit[**P, T](function: Callable[P, T]) -> Callable[P, T]:
+    """Decorate a function so that it runs inside `ensure_check_limit`."""
+
+    @wraps(function)
+    def call(*arguments: P.args, **keywords: P.kwargs) -> T:
+        __tracebackhide__ = True  # pytest shows the user's frames only
+        with ensure_check_limit():
+            return function(*arguments, **keywords)
+
+    return call

@@ -1,7 +1,7 @@
-"""Process pools that run batches, on this machine or on a dask.distributed cluster.
+"""Run the tasks of a campaign in new processes, on this machine or on a dask.distributed cluster.
 
-Both use `concurrent.futures.Executor`.  A simulation replaces the clocks and files of its whole interpreter, so each thread of a dask
-worker runs its batches in a child process.  A child serves only one campaign, because it keeps the modules that it has imported.
+A simulation replaces the clocks and files of its whole interpreter, so each thread of a dask worker runs its tasks in a child process.
+A child serves only one campaign, because it keeps the modules that it has imported.
 """
 
 from __future__ import annotations
@@ -9,67 +9,141 @@ from __future__ import annotations
 import os
 import sys
 import threading
-from collections.abc import Callable, Iterator
-from concurrent.futures import Executor
-from contextlib import closing, contextmanager, suppress
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from concurrent.futures import FIRST_COMPLETED, Executor, Future, wait
+from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
 from importlib import import_module
 from multiprocessing.connection import Connection
 from pathlib import Path
 from typing import Any, NamedTuple
 
-import msgspec
-
+from ...report.formatting import clean
 from ...sim.interpose.escapes import VARIABLE as ESCAPES
 from ...sim.scenario.hash_seed import OWN_SEED
 from ..catalog import find_scenario
-from ..storage.unfinished_runs import UnfinishedRun
 from ..support.sources import LocalSources, killpoint_digest
-from ..support.workers import Job, Worker, WorkerDiedError, WorkerPool, answer_calls
-from .batch import Batch, Campaign, run_for_parent
+from ..support.workers import POLL, Job, Worker, WorkerDiedError, WorkerError, answer_calls, wait_for_any
+from .remote import Campaign, LoadedCode, Reply, run_for_parent
+from .runner import LocalRunner, Runner
+from .suspicions import Suspicions
+from .tasks import Answer, Declined, Finished, Stopped, Task
 
-__all__ = ["Pool", "PoolError", "cluster", "processes"]
+__all__ = ["DaskRunner", "Pool", "PoolError", "SpawnRunner", "cluster"]
+
+_LAST_CALL = 0.2
+"""The seconds for which closing waits for busy workers.  One that exits by itself stops its servers and removes their folders."""
+
+_AHEAD = 3
+"""The messages that each thread of a cluster has at a time, so that it never waits for the network."""
 
 
 class PoolError(ValueError):
     """A pool cannot be started, or one of its workers cannot take part in the campaign."""
 
 
-class Pool(msgspec.Struct):
-    """An executor for batches.
+def _unpack(reply: Reply, samples: Counter[str]) -> Answer:
+    """Return the answer of a reply, in which each finished task has the worker's code as its details."""
+    samples.update(reply.samples)
+    for outcome in reply.answer.outcomes.values():
+        if isinstance(outcome, Finished):
+            outcome.details = reply.loaded
+    return reply.answer
+
+
+def _decline(error: WorkerError) -> Declined:
+    cause = f"its process {error}" if isinstance(error, WorkerDiedError) else str(error)
+    return Declined(f"a worker failed: {clean(cause, 1000)}")
+
+
+class SpawnRunner(LocalRunner):
+    """Local workers that inherit no Python state.  They add their profiles to `samples`.  Cost: a second, and 80 MB per process."""
+
+    def __init__(self, size: int, campaign: Campaign, suspicions: Suspicions, samples: Counter[str], *, in_order: bool) -> None:
+        super().__init__(size, suspicions, in_order=in_order)
+        self._campaign = campaign
+        self._samples = samples
+
+    def close(self) -> None:
+        """End the workers."""
+        for worker in list(self._running):
+            if wait_for_any([worker], _LAST_CALL / self.size):
+                del self._running[worker]
+        super().close()
+
+    def _send(self, tasks: Sequence[Task]) -> Worker:
+        worker = self._find_idle()
+        if worker is None:
+            self._workers.append(worker := Worker.spawn(answer_calls))
+        worker.send(partial(run_for_parent, self._campaign, tasks))
+        return worker
+
+    def _read(self, handle: Worker) -> Answer:
+        return _unpack(handle.receive(), self._samples)
+
+    def _describe_loss(self, task: Task, error: WorkerError) -> Declined:  # noqa: ARG002
+        return _decline(error)
+
+
+# -- a cluster --------------------------------------------------------------------------------------
+
+
+class Pool(NamedTuple):
+    """The workers of a cluster.
 
     Attributes:
-        executor: Accepts the batches.
-        size: The number of batches that can run at once.
-        run: The function to submit.  It takes the arguments of `run_batch`.
-        end: Makes all batches stop after their current run.  None if the pool does not support that.
-        check: Raises `PoolError` if a batch was produced by different code.  If it is set, call it on every batch.
+        executor: Accepts the functions to run.
+        size: The number of functions that can run at once.
+        run: The function to submit in place of `run_for_parent`.
+        check: Raises `PoolError` if a worker has other code.  Call it on every reply.
         spawn: `Worker.spawn`, for the functions that the executor runs.  The new process has the caller's folder and settings.
-        abandon: Makes all batches stop in the middle of their current run, if the pool supports that.
-        unfinished: The schedules of those runs, in order.
     """
 
     executor: Executor
     size: int
-    run: Callable[[Campaign, int, int], Batch]
-    end: Callable[[], None] | None = None
-    check: Callable[[Batch], None] | None = None
-    spawn: Callable[..., Worker] = Worker.spawn
-    abandon: Callable[[], None] | None = None
-    unfinished: list[UnfinishedRun] = []
+    run: Callable[[Campaign, Sequence[Task]], Reply]
+    check: Callable[[LoadedCode], None]
+    spawn: Callable[..., Worker]
 
 
-@contextmanager
-def processes(number: int) -> Iterator[Pool]:
-    """Start a pool of local processes.  They are spawned, so they inherit no Python state.  Cost: a second, and 80 MB per process.
+class DaskRunner(Runner[Future[Reply]]):
+    """The workers of the dask scheduler at `address`.  Creating it raises as `cluster` does."""
 
-    When the block ends, each process exits after its current run, or is killed if that run is slow.
-    """
-    with closing(WorkerPool(number)) as executor:
-        yield Pool(executor, number, run_for_parent, executor.request_stop, abandon=executor.terminate_calls)
+    def __init__(self, address: str, campaign: Campaign, suspicions: Suspicions, samples: Counter[str], *, in_order: bool) -> None:
+        self._exits = ExitStack()
+        self._pool = self._exits.enter_context(cluster(address, campaign))
+        super().__init__(self._pool.size, suspicions, in_order=in_order)
+        self._campaign = campaign
+        self._samples = samples
 
+    def close(self) -> None:
+        """Cancel the tasks, and leave the cluster."""
+        self._interrupt()
+        self._exits.close()
 
-# -- a cluster --------------------------------------------------------------------------------------
+    def _count_slots(self) -> int:
+        return _AHEAD * self.size
+
+    def _send(self, tasks: Sequence[Task]) -> Future[Reply]:
+        return self._pool.executor.submit(self._pool.run, self._campaign, tasks)
+
+    def _wait(self) -> Iterable[Future[Reply]]:
+        return wait(self._running, POLL, FIRST_COMPLETED).done
+
+    def _read(self, handle: Future[Reply]) -> Answer:
+        if (error := handle.exception()) is not None:
+            raise WorkerError(str(error))
+        self._pool.check(handle.result().loaded)
+        return _unpack(handle.result(), self._samples)
+
+    def _interrupt(self) -> None:
+        for future in [each for each in self._running if not each.done()]:  # a cluster cannot stop a run
+            future.cancel()
+            self._outcomes[self._running.pop(future).tasks[0].number] = Stopped()
+
+    def _describe_loss(self, task: Task, error: WorkerError) -> Declined:  # noqa: ARG002
+        return _decline(error)
 
 
 class _Job(NamedTuple):
@@ -91,7 +165,7 @@ class _Job(NamedTuple):
 
 @contextmanager
 def cluster(address: str, campaign: Campaign, timeout: float = 5.0) -> Iterator[Pool]:
-    """Use the workers of the dask.distributed scheduler at `address`.  The batch of a killed worker is run again by another.
+    """Use the workers of the dask.distributed scheduler at `address`.  The tasks of a killed worker are run again by another.
 
     Each call gets new child processes on the workers, so the code is imported afresh.
 
@@ -117,15 +191,15 @@ def cluster(address: str, campaign: Campaign, timeout: float = 5.0) -> Iterator[
         hash_seed = OWN_SEED if scenario.hash_seed is None else scenario.hash_seed
         job = _Job(client.id, str(Path.cwd()), killpoint_digest(), os.environ.get(ESCAPES, ""), hash_seed)
         _require_same_killpoint(client, job)
-        probes = {worker: client.submit(_run_on_worker, job, campaign, 0, 0, workers=[worker], pure=False) for worker in threads}
+        probes = {worker: client.submit(_run_on_worker, job, campaign, (), workers=[worker], pure=False) for worker in threads}
         for worker, future in probes.items():
             try:
-                batch = future.result()
+                reply = future.result()
             except Exception as error:  # noqa: BLE001  # importing a scenario may raise anything
                 raise PoolError(f"the worker {worker} cannot take part: {error}") from None
-            check(batch)
+            check(reply.loaded)
         executor = client.get_executor(pure=False)
-        yield Pool(executor, sum(threads.values()), partial(_run_on_worker, job), check=check, spawn=partial(_spawn_child, job))
+        yield Pool(executor, sum(threads.values()), partial(_run_on_worker, job), check, partial(_spawn_child, job))
     finally:
         client.close()
 
@@ -136,22 +210,22 @@ _OTHER_KILLPOINT = "its Killpoint differs from the one here; install the same ve
 def _require_same_killpoint(client: Any, job: _Job) -> None:
     """Raise `PoolError` unless every worker has the same Killpoint source files as this process.
 
-    The check runs before any batch is sent, because a task that cannot be unpickled fails without naming the cause.
+    The check runs before any task is sent, because a task that cannot be unpickled fails without naming the cause.
     """
     for worker, digest in client.run(killpoint_digest, on_error="return").items():
         if digest != job.killpoint:
             raise PoolError(f"the worker {worker} cannot take part: {_OTHER_KILLPOINT}")
 
 
-def _require_same_code(local: LocalSources, scenario: str, code: str, batch: Batch) -> None:
-    """Raise `PoolError` if a worker ran a batch with code that differs from the local code.
+def _require_same_code(local: LocalSources, scenario: str, code: str, loaded: LoadedCode) -> None:
+    """Raise `PoolError` if a worker has code that differs from the local code.
 
-    Every batch is checked, because workers can join and simulated hosts can import modules at any time.
+    Every reply is checked, because workers can join and simulated hosts can import modules at any time.
     """
-    different = local.first_difference(batch.sources) or (scenario if batch.code != code else None)
+    different = local.first_difference(loaded.sources) or (scenario if loaded.code != code else None)
     if different is not None:
         raise PoolError(
-            f"the worker {batch.worker} cannot take part: its copy of {different} differs from the one here; "
+            f"the worker {loaded.worker} cannot take part: its copy of {different} differs from the one here; "
             "give it the same code, and run the command again"
         )
 
@@ -164,14 +238,14 @@ CHILDREN = 2
 _thread_state = threading.local()
 
 
-def _run_on_worker(job: _Job, campaign: Campaign, first: int, examples: int) -> Batch:
-    """Run a batch in this thread's child process for the job."""
+def _run_on_worker(job: _Job, campaign: Campaign, tasks: Sequence[Task]) -> Reply:
+    """Run tasks in this thread's child process for the job."""
     try:
-        batch = _child_for(job).call(partial(run_for_parent, campaign, first, examples))
+        reply = _child_for(job).call(partial(run_for_parent, campaign, tasks))
     except WorkerDiedError as error:
-        raise RuntimeError(f"the process that ran schedules {first} to {examples - 1} {error}") from None
-    batch.worker = import_module("distributed").get_worker().address
-    return batch
+        raise RuntimeError(f"its process {error}") from None
+    reply.loaded.worker = import_module("distributed").get_worker().address
+    return reply
 
 
 def _child_for(job: _Job) -> Worker:

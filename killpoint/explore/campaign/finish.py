@@ -16,7 +16,6 @@ from typing import Protocol
 
 from msgspec.structs import replace
 
-from ...properties._support.interruption import check_watcher
 from ...sim.base.marks import HELD, Mark, skip
 from ...sim.base.run_options import FULL, RunOptions
 from ...sim.record import HeldSteps, Record, ShortRun, SingleFault
@@ -24,6 +23,7 @@ from ...sim.scenario import Scenario
 from ...sim.schedule import Schedule
 from ..generate import calibrate
 from ..support.catch_up import repeat_with_catch_up
+from ..support.limits import has_cut_check
 from .fault_free import find_fault_free_failure, plan_fault_free_run
 from .first_run import check_first_run
 
@@ -73,7 +73,7 @@ def finish_run(
     if number == 0 and first_run_seed is not None:
         record = check_first_run(scenario, record, first_run_seed) or record
     record = repeat_with_catch_up(record, rerun)
-    if record.failure is not None or check_watcher.stopped:  # a request to stop should not wait for another run
+    if record.failure is not None or has_cut_check():  # a request to stop should not wait for another run
         return record
     if refuse_fault_free is not None and plan_fault_free_run(scenario, number, record) is not None:
         if reason := refuse_fault_free():

@@ -1,6 +1,6 @@
 """Store the results of a campaign in one SQLite file.
 
-Each batch is one transaction.  So the file holds only whole batches after a crash, and the campaign can resume with the missing ones.
+A schedule and its counts are stored in one transaction, so after a crash the campaign can resume with the missing schedules.
 Several processes may write to one file.  Version 1 has these tables:
 
 - `campaign`: one row with the scenario, mutant, budget, faults, and the digest of the scenario's code
@@ -19,6 +19,7 @@ import os
 import sqlite3
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager
+from itertools import groupby
 from pathlib import Path
 from types import TracebackType
 from typing import Self
@@ -31,8 +32,9 @@ from ...report.json_text import encode_json
 from ...sim.base.doubts import Doubt, Severity
 from ..storage.secret_check import mask_results
 from ..support.sources import LocalSources, ModuleSource, edited_since, export_sources, import_sources
-from .batch import Batch, Campaign, CampaignFailure
+from .remote import Campaign, LoadedCode
 from .suspicions import group_suspected
+from .tasks import Finished, SentFailure
 
 __all__ = ["Results", "ResultsError"]
 
@@ -136,24 +138,35 @@ class Results:
 
     # -- writing ----------------------------------------------------------------------------------
 
-    def add(self, seed: int, batch: Batch) -> None:
-        """Store a batch in one transaction.  A batch that is already stored is ignored.
+    def add(self, seed: int, runs: Mapping[int, Finished], expected: Tally) -> None:
+        """Store schedules by their numbers, in one transaction.  Those that are stored already are ignored.
+
+        The details of each are its `LoadedCode`.  `expected` is the empty tally, with everything that the campaign should cover.
 
         Raises:
-            ResultsError: The batch ran different code than earlier batches, or the file is not writable.  Earlier batches are kept.
+            ResultsError: They ran different code than earlier ones, or the file is not writable.  Earlier schedules are kept.
         """
         with self._write():
-            new = self._db.execute("INSERT OR IGNORE INTO done VALUES (?, ?, ?)", (seed, batch.first, len(batch.tallies))).rowcount
-            if not new:
+            numbers = [number for number in sorted(runs) if not self._has_schedule(seed, number)]
+            if not numbers:
                 return
-            self._insert_sources(batch)
+            for _, places in groupby(enumerate(numbers), lambda pair: pair[1] - pair[0]):
+                (_, first), *others = places
+                self._db.execute("INSERT INTO done VALUES (?, ?, ?)", (seed, first, 1 + len(others)))
+            new = [runs[number] for number in numbers]
+            for loaded in {id(run.details): run.details for run in new}.values():
+                self._insert_sources(loaded)
             tally = self.tally(seed)
-            for one in mask_results(batch.tallies):
+            for one in mask_results([expected, *(run.tally for run in new)]):
                 tally.merge(one)
             self._store_tally(seed, tally)
-            failures = mask_results(batch.failures)
+            failures = mask_results([run.failure for run in new if run.failure is not None])
             rows = [(seed, one.number, one.property, one.kind, one.reason, one.actions, one.schedule) for one in failures]
             self._db.executemany("INSERT OR REPLACE INTO failures VALUES (?, ?, ?, ?, ?, ?, ?)", rows)
+
+    def _has_schedule(self, seed: int, number: int) -> bool:
+        query = "SELECT first + schedules FROM done WHERE seed = ? AND first <= ? ORDER BY first DESC LIMIT 1"
+        return any(end > number for (end,) in self._db.execute(query, (seed, number)))
 
     def store_suspects(self, seed: int, doubts: Mapping[int, Doubt], cleared: Collection[int]) -> None:
         """Store the doubts of suspected schedules by their numbers, and remove the `cleared` ones.  Storing a schedule removes its doubt.
@@ -187,17 +200,17 @@ class Results:
         except sqlite3.Error as error:
             raise ResultsError(f"{self.path} cannot be written: {error}; fix that and repeat the command to resume") from None
 
-    def _insert_sources(self, batch: Batch) -> None:
-        """Record the code of a batch.  It differs from earlier batches' code if a file was edited while the campaign ran."""
+    def _insert_sources(self, loaded: LoadedCode) -> None:
+        """Record the code of a worker.  It differs from the earlier code if a file was edited while the campaign ran."""
         known = self.sources()
-        changed = [name for name, source in batch.sources.items() if known.get(name, source).digest != source.digest]
-        if changed or batch.code not in ("", self.code):
+        changed = [name for name, source in loaded.sources.items() if known.get(name, source).digest != source.digest]
+        if changed or loaded.code not in ("", self.code):
             what = changed[0] if changed else self.scenario
             raise ResultsError(f"{self.path} has results of other code, since {what} changed during the campaign: name another file")
         self._db.execute(SOURCES)
-        if batch.sources.keys() <= known.keys():
+        if loaded.sources.keys() <= known.keys():
             return
-        rows = [(name, source.path, source.digest) for name, source in export_sources(batch.sources | known).items()]
+        rows = [(name, source.path, source.digest) for name, source in export_sources(loaded.sources | known).items()]
         self._db.executemany("INSERT OR REPLACE INTO sources VALUES (?, ?, ?)", rows)
 
     # -- reading ----------------------------------------------------------------------------------
@@ -212,14 +225,11 @@ class Results:
         rows = self._db.execute("SELECT module, path, digest FROM sources")
         return import_sources({name: ModuleSource(path, digest) for name, path, digest in rows})
 
-    def missing(self, seed: int, first: int, examples: int, size: int) -> Iterator[tuple[int, int]]:
-        """Yield the schedules from `first` to `examples - 1` that have not run yet, as half-open ranges of at most `size` schedules."""
+    def missing(self, seed: int, first: int, examples: int) -> Iterator[int]:
+        """Yield the schedules from `first` to `examples - 1` that have not run yet."""
         done = self._db.execute("SELECT first, first + schedules FROM done WHERE seed = ? ORDER BY first", (seed,)).fetchall()
         for begin, end in [*done, (examples, examples)]:
-            while first < min(begin, examples):
-                following = min(first + size, begin, examples)
-                yield first, following
-                first = following
+            yield from range(first, min(begin, examples))
             first = max(first, end)
 
     def seeds(self) -> Mapping[int, int]:
@@ -234,13 +244,13 @@ class Results:
                 total.merge(msgspec.json.decode(text, type=Tally))
         return total
 
-    def failures(self) -> Iterator[tuple[int, CampaignFailure]]:
+    def failures(self) -> Iterator[tuple[int, SentFailure]]:
         """Yield each failure with its seed, ordered by seed and number."""
         for seed, *fields in self._db.execute("SELECT * FROM failures ORDER BY seed, number"):
-            yield seed, CampaignFailure(*fields)
+            yield seed, SentFailure(*fields)
 
     def report(self) -> CampaignReport:
-        """Return the report of the whole campaign.  It does not depend on the order in which batches arrived."""
+        """Return the report of the whole campaign.  It does not depend on the order in which schedules arrived."""
         tally = self.tally()
         tally.virtual_seconds = round(tally.virtual_seconds, 3)
         first = {failed.property: failed.reason for _, failed in reversed([*self.failures()])}
@@ -250,7 +260,7 @@ class Results:
         )
 
     def _groups(self) -> tuple[FailureGroup, ...]:
-        found: dict[tuple[str, str], list[tuple[int, CampaignFailure]]] = {}
+        found: dict[tuple[str, str], list[tuple[int, SentFailure]]] = {}
         for seed, failed in self.failures():
             found.setdefault((failed.property, failed.kind), []).append((seed, failed))
         groups = []

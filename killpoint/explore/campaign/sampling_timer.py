@@ -1,4 +1,4 @@
-"""Sample the main thread ten times a second with `SIGALRM`.
+"""Sample the main thread ten times a second with a timer signal.
 
 A sampling thread would hold frames of host programs, and so extend the lifetime of their objects at random.  It also could not raise an
 exception in the main thread.  A signal handler runs in the main thread itself, between two bytecode instructions.
@@ -16,20 +16,22 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from types import FrameType
 
-__all__ = ["TICK", "sample_main_thread"]
+__all__ = ["TICK", "resume_sampling", "sample_main_thread"]
 
 TICK = 0.1
 """Seconds between two samples."""
+
+_timers: list[int] = []
 
 
 @contextmanager
 def sample_main_thread(*callbacks: Callable[[FrameType | None], None]) -> Iterator[None]:
     """Call each of `callbacks` with the current frame every `TICK` seconds inside the block.  Their exceptions are raised in that frame.
 
-    This does nothing outside the main thread, on Windows, or if `SIGALRM` already has a handler.
+    This does nothing outside the main thread or on Windows.  If `SIGALRM` has a handler, as under pytest-timeout, only CPU time counts.
     """
-    free = hasattr(signal, "setitimer") and signal.getsignal(signal.SIGALRM) is signal.SIG_DFL
-    if not free or threading.current_thread() is not threading.main_thread():
+    timer, number = _find_free_timer()
+    if not number or threading.current_thread() is not threading.main_thread():
         yield
         return
 
@@ -42,10 +44,26 @@ def sample_main_thread(*callbacks: Callable[[FrameType | None], None]) -> Iterat
                 one(frame)
 
     watch()
-    signal.signal(signal.SIGALRM, hide_from_tracers(handle_alarm))
-    signal.setitimer(signal.ITIMER_REAL, TICK, TICK)
+    signal.signal(number, hide_from_tracers(handle_alarm))
+    signal.setitimer(timer, TICK, TICK)
+    _timers.append(timer)
     try:
         yield
     finally:
-        signal.setitimer(signal.ITIMER_REAL, 0.0)
-        signal.signal(signal.SIGALRM, signal.SIG_DFL)
+        signal.setitimer(_timers.pop(), 0.0)
+        signal.signal(number, signal.SIG_DFL)
+
+
+def resume_sampling() -> None:
+    """Continue to sample in a forked process, which inherits the handler without the timer."""
+    for timer in _timers:
+        signal.setitimer(timer, TICK, TICK)
+
+
+def _find_free_timer() -> tuple[int, int]:
+    """Return a timer and its signal, or zeros."""
+    if hasattr(signal, "setitimer"):
+        for timer, number in ((signal.ITIMER_REAL, signal.SIGALRM), (signal.ITIMER_VIRTUAL, signal.SIGVTALRM)):
+            if signal.getsignal(number) is signal.SIG_DFL:
+                return timer, number
+    return 0, 0

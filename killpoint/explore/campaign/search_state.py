@@ -6,7 +6,7 @@ number of jobs.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from typing import TYPE_CHECKING
 
 from ...report.campaigns.stats import Tally
 from ...report.formatting import format_count
@@ -14,15 +14,17 @@ from ...sim.base.doubts import Doubt, Severity
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 from .coverage import Novelty
-from .deferral import run_deferred
 from .doubtful_runs import find_first_runs
 from .finish import FAULT_FREE
 from .suspicions import Suspicions
 
+if TYPE_CHECKING:
+    from .tasks import Task
+
 __all__ = ["SearchState"]
 
 
-class SearchState[Task]:
+class SearchState:
     """The results of one search so far.
 
     Args:
@@ -34,14 +36,14 @@ class SearchState[Task]:
 
     Attributes:
         novelty: The new situations of each run.
-        deferred: The tasks that wait for their last turn, by the number of their first schedule.
+        deferred: The tasks that wait for their last turn, by number.
         unfinished: The schedules whose run or check the end of the search has stopped.
     """
 
     def __init__(
         self, scenario: type[Scenario], tally: Tally, seed: int, suspicions: Suspicions | None = None, *, keeps_runs: bool = True
     ) -> None:
-        self._scenario = scenario
+        self.scenario = scenario
         self._seed = seed
         self._suspicions = suspicions
         self._keeps_runs = keeps_runs
@@ -58,7 +60,6 @@ class SearchState[Task]:
 
     def count(self, number: int, record: Record) -> Tally:
         """Count a finished run, and return its own counts."""
-        self.unfinished.discard(number)
         alone = self.count_alone(number, record)
         self.merge(alone)
         return alone
@@ -72,7 +73,7 @@ class SearchState[Task]:
         if FAULT_FREE in record.marks:
             alone.checks.owe(FAULT_FREE)
         if self._keeps_runs:
-            alone.first_runs = find_first_runs(record, alone, self._scenario, (self._seed, number), self.tally.first_runs)
+            alone.first_runs = find_first_runs(record, alone, self.scenario, (self._seed, number), self.tally.first_runs)
         return alone
 
     def merge(self, alone: Tally) -> None:
@@ -81,20 +82,14 @@ class SearchState[Task]:
         self.tally.merge(alone)
 
     def settle(self, number: int) -> None:
-        """Note that a worker has decided a schedule, which is then neither deferred nor suspected."""
+        """Note that a schedule has run to its end, so that it is neither deferred nor suspected."""
+        self.suspicions.clear(number)
         self.deferred.pop(number, None)
         self.unfinished.discard(number)
-        self.suspicions.clear(number)
 
-    def list_deferred(self) -> list[int]:
-        """Return the deferred numbers in the order of their last turn."""
-        return self.suspicions.sort(self.deferred)
-
-    def give_last_turns[Failure](self, seconds: float, run: Callable[[int], Failure | None]) -> Failure | None:
-        """Call `run` for the first deferred number, and for further ones for a second period of `seconds`.  Return the first failure."""
-        shortener = self.suspicions.shortener
-        shortener.limit = shortener.limit.start_another(seconds)
-        return run_deferred(self.list_deferred(), shortener.limit, run)
+    def describe_deferred(self) -> str:
+        """Return the words for the deferred schedules that got no turn."""
+        return f"{format_count(len(self.deferred), 'costly schedule')} deferred and not run"
 
     def close(self, *, has_failed: bool = False, is_interrupted: bool = False) -> None:
         """End the search, and give the tally a doubt for each property that is still suspected, and one for the other undecided runs."""

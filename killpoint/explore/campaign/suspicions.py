@@ -4,13 +4,15 @@ A suspected schedule (`sim/recovery/allowance.py`) is saved before it is confirm
 suspicion that is still open at the end of the search becomes a doubt.
 
 The time only decides when a confirmation is given up.  That defers the schedule or makes the search `unknown`, and proves nothing.
+The first suspect of a timed search continues instead, while the search's clock stands still.  It would get that time at the end anyway.
+Later ones are deferred, or they could multiply the length of a search.
 """
 
 from __future__ import annotations
 
 import os
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from hashlib import sha256
 from math import inf
 from mmap import mmap
@@ -21,7 +23,6 @@ from msgspec.structs import replace
 
 from ...properties._secrets.masking import mask
 from ...properties._support.atomic_write import write_atomically
-from ...properties._support.interruption import check_watcher
 from ...properties.verdict import Verdict
 from ...report.commands import format_replay
 from ...report.formatting import clean, format_count
@@ -31,8 +32,9 @@ from ...sim.record import LogLine
 from ...sim.recovery import Suspicion, confirm_suspicions, grant_allowance, report_suspicion
 from ...sim.scenario import Scenario
 from ...sim.schedule import Schedule
-from ..storage.schedule_files import sanitize_name
+from ..storage.schedule_files import UNSHRUNK, sanitize_name
 from ..storage.unfinished_runs import detach_unfinished, encode_unfinished
+from ..support.limits import has_cut_check
 from ..support.shortening import Shortener
 from ..support.time_limits import TimeLimit
 
@@ -61,7 +63,7 @@ class Suspect(NamedTuple):
         content: The content of its file, or "" if there is a `problem` with saving it.
         has_failed: Whether a worker has proved the violation, which the parent has yet to repeat.
         is_given_up: Whether its last turn has ended too.
-        stops: Where its live runs have stopped.  See `Shortener`.
+        is_unrepeated: Whether the parent has tried to repeat the failure, in vain.
     """
 
     number: int
@@ -72,7 +74,7 @@ class Suspect(NamedTuple):
     problem: str = ""
     has_failed: bool = False
     is_given_up: bool = False
-    stops: tuple[float, ...] = ()
+    is_unrepeated: bool = False
 
 
 def group_suspected(doubts: Iterable[Doubt]) -> list[Doubt]:
@@ -99,6 +101,9 @@ class Suspicions:
         limit: The search's time limit.  It is infinite in a search with a count.
         command: Returns the command that replays a file.
     """
+
+    extended: int | None = None
+    """The number of the suspect that has had its last turn early."""
 
     def __init__(
         self,
@@ -139,34 +144,62 @@ class Suspicions:
         """Called now and then during a run, so that a long one does not silence the search."""
         self.failed: set[int] = set()
         """The numbers that have failed in a worker.  Their confirmation has no limit, because it is known to end."""
+        self.on_extension: Callable[[], None] = lambda: None
+        self._may_extend = self._is_last = False
+        self._extension = ExitStack()
+        self._kept: dict[int, Path] = {}
+        """The files of the workers' failures, once the search has ended."""
 
     # -- during a run -----------------------------------------------------------------------------
 
     @contextmanager
-    def watch(self, number: int, *, is_last: bool = False) -> Iterator[None]:
-        """Give the runs of a schedule their allowance and their part of the time.
+    def watch(self, number: int, *, is_last: bool = False, may_extend: bool = False) -> Iterator[None]:
+        """Give the runs of a schedule their allowance and their part of the time.  With `may_extend`, it can be the first suspect.
 
         An exception leaves its suspicion open, and any other end decides it.
         """
         is_known = number in self.failed
-        self._number, self._turn = number, None
+        self._number, self._turn, self._is_last = number, None, is_last
         self._current = self._latest = None
         self._probed = ""
         self._seconds = inf if is_known else self._choose_limit(is_last=is_last)
+        self._may_extend = may_extend and self._is_timed and not is_last and self.extended is None
+        if self._may_extend and number in self.open:  # a worker has had its first turn
+            self._begin_extension()
+        is_limited = self._is_timed and not self._is_last and not is_known
         try:
-            with grant_allowance(enabled=self._is_timed and not is_last and not is_known, overseer=self), self.shortener.draw(number):
+            with self._extension, grant_allowance(enabled=is_limited, overseer=self), self.shortener.draw(number):
                 yield
         except BaseException as error:
             undecided = self._current or self.open.get(number)
             if undecided is not None:
                 self._deferrals += 1
-                self.open[number] = undecided._replace(is_given_up=is_last and self._turn is not None and self._turn.is_reached())
+                is_given_up = self._is_last and self._turn is not None and self._turn.is_reached()
+                self.open[number] = undecided._replace(is_given_up=is_given_up)
                 detach_unfinished(error)  # one file is enough
             raise
-        if self._latest is not None and check_watcher.stopped:  # a check was cut short, so the search drops this run
+        if self._latest is not None and has_cut_check():  # the search drops this run
             self.open[number] = self._save(self._latest)
             return
         self.clear(number)
+
+    def may_extend(self, number: int) -> bool:
+        """Return True if a deferred schedule is the first suspect of a timed search."""
+        return self._is_timed and self.extended is None and number in self.open
+
+    def extend(self) -> bool:
+        """Return True if the running confirmation is the search's first to need more time, and give it that."""
+        if not self._may_extend or self._current is None:
+            return False
+        self._begin_extension()
+        self._turn = self.shortener.limit.start_another(self._seconds)
+        return True
+
+    def _begin_extension(self) -> None:
+        self.extended, self._seconds = self._number, LAST_TURN
+        self._may_extend, self._is_last = False, True
+        self._extension.enter_context(self.shortener.limit.pause())
+        self.on_extension()
 
     @contextmanager
     def hold(self, number: int, failure: Verdict, schedule: Schedule, logs: Sequence[LogLine]) -> Iterator[None]:
@@ -178,12 +211,9 @@ class Suspicions:
 
     def clear(self, number: int) -> None:
         """Forget a schedule that has been decided."""
+        self.failed.discard(number)
         if self.open.pop(number, None) or number in self._earlier:
             self._remove(number)
-
-    def renew_last_turns(self) -> None:
-        """Give the later second attempts their whole time, after one that came early."""
-        self._last_turns = None
 
     def _choose_limit(self, *, is_last: bool) -> float:
         if self._is_timed and is_last:
@@ -231,18 +261,14 @@ class Suspicions:
 
     # -- at the end -------------------------------------------------------------------------------
 
-    def hand_over(self) -> list[Suspect]:
-        """Return the suspects of a worker for its parent, and forget them here."""
-        stops = self.shortener.stops
-        suspects = [suspect._replace(stops=stops.get(number, ())) for number, suspect in self.open.items()]
-        self.open = {}
-        return suspects
+    def hand_over(self, numbers: Iterable[int]) -> list[Suspect]:
+        """Return the suspects among a worker's schedules for its parent, and forget them here."""
+        return [self.open.pop(number) for number in numbers if number in self.open]
 
     def adopt(self, suspects: Iterable[Suspect]) -> None:
         """Keep the suspects of a worker, which may be on another machine."""
         for suspect in suspects:
             self.open[suspect.number] = self._save(suspect)
-            self.shortener.stops[suspect.number] = suspect.stops
             if suspect.has_failed:
                 self.failed.add(suspect.number)
 
@@ -265,9 +291,10 @@ class Suspicions:
         suspects = self._read_new_files() | self.open
         return {number: self._make_doubt(suspect, is_interrupted=is_interrupted) for number, suspect in suspects.items()}
 
-    def sort(self, numbers: Iterable[int]) -> list[int]:
-        """Return deferred numbers in the order of their last turn: the failures, the suspects, and then the other costly schedules."""
-        return sorted(numbers, key=lambda number: (number not in self.failed, number not in self.open, number))
+    def sort_last_turns(self, numbers: Iterable[int]) -> list[int]:
+        """Return the deferred numbers that are owed a last turn: the failures, the suspects, and then the other costly schedules."""
+        owed = [number for number in numbers if number not in self.open or not self.open[number].is_given_up]
+        return sorted(owed, key=lambda number: (number not in self.failed, number not in self.open, number))
 
     def close(self, *, has_failed: bool = False, is_interrupted: bool = False) -> list[Doubt]:
         """Return a doubt for each suspected property, and remove the search's other files.  A failure makes all of them obsolete."""
@@ -275,11 +302,15 @@ class Suspicions:
             self.open.clear()
         for number in self._list_files().keys() - self.open.keys() - self._earlier.keys():
             self._remove(number)
+        for number in self.failed & self.open.keys() - self._kept.keys():
+            self._keep_failure(number)
         suspects = sorted(self.open.values(), key=lambda each: (not each.has_failed, not each.is_given_up, each.number))
         return group_suspected(self._make_doubt(suspect, is_interrupted=is_interrupted) for suspect in suspects)
 
     def _make_doubt(self, suspect: Suspect, *, is_interrupted: bool) -> Doubt:
-        if is_interrupted:
+        if suspect.is_unrepeated:
+            severity, ending = Severity.UNKNOWN, "A repetition in the search's own process did not confirm that"
+        elif is_interrupted:
             severity, ending = Severity.UNKNOWN, "The search was interrupted before it had decided whether"
         elif suspect.is_given_up:
             severity, ending = Severity.UNKNOWN, f"{LAST_TURN:g} s were not enough to decide whether"
@@ -303,7 +334,13 @@ class Suspicions:
     # -- files ------------------------------------------------------------------------------------
 
     def _locate(self, number: int) -> Path:
-        return self._folder / f"{self._prefix}-{number}.json"
+        return self._kept.get(number) or self._folder / f"{self._prefix}-{number}.json"
+
+    def _keep_failure(self, number: int) -> None:
+        """Move a worker's failure to the others, so that the next search replays and shrinks it."""
+        if self.open[number].has_failed:
+            with suppress(OSError):  # it has no file, or stays where it is
+                self._kept[number] = self._locate(number).replace(self._folder.parent / f"{self._prefix}-{number}{UNSHRUNK}")
 
     def _list_files(self) -> dict[int, int]:
         files = {}

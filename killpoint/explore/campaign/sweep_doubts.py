@@ -34,7 +34,7 @@ _OF_WORKLOAD = ("nothing-ok", "never-written", "no-properties", "ignored-setting
 
 def count_baseline(scenario: type[Scenario], workload: Schedule) -> Tally:
     """Run a sweep's workload without a crash, and return its counts.  Unless it loses messages, it is the run without faults."""
-    state = SearchState[None](scenario, make_empty_tally(scenario, workload.mutant), workload.seed, keeps_runs=False)
+    state = SearchState(scenario, make_empty_tally(scenario, workload.mutant), workload.seed, keeps_runs=False)
     state.tally.operations.clear()  # a short workload need not call them all
     rerun = partial(run, scenario=scenario)
     reason = "every run of the sweep has the workload's noise"

@@ -10,8 +10,8 @@ from importlib import import_module
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from ..campaign.batch import Batch
 from ..campaign.executors import Pool, PoolError
+from ..campaign.remote import LoadedCode
 from ..support.workers import POLL, Worker
 from .jobs import Job, Run
 from .runner import Ending, Runner, Task
@@ -25,7 +25,7 @@ class ClusterRunner:
 
     pool: Pool
     stop: Callable[[], bool]
-    on_load: Callable[[Batch], None] = lambda _batch: None
+    on_load: Callable[[LoadedCode], None] = lambda _loaded: None
 
     def run(self, tasks: Iterable[Task], on_run: Callable[[Run], None]) -> None:
         """Run the tasks to their ends, and pass each run to `on_run`.
@@ -60,7 +60,7 @@ class ClusterRunner:
             raise PoolError(f"a worker of the cluster failed: {error}; run the same command again to resume")
         ending = future.result()
         # An edit applies only to a file with the expected text, so a worker with other code would silently keep the safeguard.
-        if ending.loaded is not None and self.pool.check is not None:
+        if ending.loaded is not None:
             self.pool.check(ending.loaded)
             self.on_load(ending.loaded)
         return ending

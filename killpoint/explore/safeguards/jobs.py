@@ -23,11 +23,10 @@ from ...sim.processes import Mark, apply_edits, take_marks
 from ...sim.record import Record, Severity
 from ...sim.scenario import Scenario, ScenarioError
 from ...sim.session import run
-from ..campaign.batch import Batch, Campaign
-from ..campaign.check_timeout import make_check_timer, monitor_checks
+from ..campaign.check_timeout import limit_checks, make_check_timer
 from ..campaign.coverage import make_empty_tally
 from ..campaign.loop import search
-from ..campaign.sampling_timer import sample_main_thread
+from ..campaign.remote import Campaign, LoadedCode
 from ..catalog import find_scenario, with_faults, with_persistence
 from ..storage.schedule_files import encode_run
 from ..storage.secret_check import find_needed_secret
@@ -114,7 +113,7 @@ class Job:
     is_serial: bool = False
 
     def execute(self, edits_path: Path, parent: Connection) -> None:
-        """Send a `Run` for each run, and then None.  An empty `Batch` identifies the code, and follows again when more is loaded.
+        """Send a `Run` for each run, and then None.  A `LoadedCode` comes first, and again when more is loaded.
 
         Raises:
             AuthorError: The scenario cannot run with this code.
@@ -127,19 +126,18 @@ class Job:
         scenario = with_persistence(with_faults(find_scenario(campaign.scenario), campaign.faults), campaign.persistence)
         code = scenario.mutant(campaign.mutant)._kp_private_hooks().digest_shared_code()
         known = loaded.update()
-        parent.send(Batch(0, sources=known, code=code))
+        parent.send(LoadedCode(known, code))
 
         def report(each: Run | None) -> None:
             nonlocal known
             sources = loaded.update()
             if sources != known:  # before the run, which the parent keeps even if it is then interrupted
                 known = sources
-                parent.send(Batch(0, sources=sources, code=code))
+                parent.send(LoadedCode(sources, code))
             parent.send(each)
 
-        timer = make_check_timer(lambda _line: None, campaign.judging)
         try:
-            with monitor_checks(timer), sample_main_thread(timer.enforce_limit, lambda *_: None):
+            with limit_checks(make_check_timer(lambda _line: None, campaign.judging)):
                 for each in self._replay(scenario):
                     report(each)
                     if self.is_decisive(each):

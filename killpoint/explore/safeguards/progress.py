@@ -12,7 +12,7 @@ from ...properties._support.atomic_write import write_atomically
 from ...report.formatting import clean
 from ...report.json_text import encode_json
 from ...report.safeguards import Report, Result
-from ..campaign.batch import Batch
+from ..campaign.remote import LoadedCode
 from ..campaign.results import ResultsError
 from ..storage.secret_check import mask_results
 from ..support.sources import LocalSources, ModuleSource, export_sources, import_sources
@@ -87,9 +87,9 @@ class Progress(msgspec.Struct):
             raise ResultsError(f"{path} has results of another scenario or other options: name another file")
         return stored
 
-    def add_sources(self, batch: Batch) -> None:
+    def add_sources(self, loaded: LoadedCode) -> None:
         """Record the code of a job.  The first digest of each file stays, so that an edit during the command outdates the results."""
-        self.sources = batch.sources | self.sources
+        self.sources = loaded.sources | self.sources
 
     def save(self, path: Path) -> None:
         """Write the file atomically.  If a schedule holds a secret, no runs are stored, and a resumed command repeats the search.

@@ -10,7 +10,7 @@ from pathlib import Path
 from subprocess import DEVNULL
 from tempfile import NamedTemporaryFile
 
-from ..campaign.batch import Batch
+from ..campaign.remote import LoadedCode
 from ..support.workers import POLL, Worker, WorkerError, wait_for_any
 from .jobs import Job, Run
 
@@ -22,11 +22,11 @@ _PATIENCE = 300.0
 
 @dataclass
 class Ending:
-    """The runs of a job, and the error that ended it early.  `loaded` is an empty batch that identifies the job's code."""
+    """The runs of a job, and the error that ended it early.  `loaded` identifies the job's code."""
 
     runs: list[Run] = field(default_factory=list)
     error: WorkerError | None = None
-    loaded: Batch | None = None
+    loaded: LoadedCode | None = None
 
 
 Task = Generator[Job, Ending]
@@ -48,7 +48,7 @@ class Runner:
     folder: Path
     stop: Callable[[], bool]
     spawn: Callable[..., Worker] = Worker.spawn
-    on_load: Callable[[Batch], None] = lambda _batch: None
+    on_load: Callable[[LoadedCode], None] = lambda _loaded: None
 
     def run(self, tasks: Iterable[Task], on_run: Callable[[Run], None] = lambda _run: None) -> None:
         """Run the tasks to their ends, and pass each run to `on_run`.  An exception of a task ends all others."""
@@ -101,7 +101,7 @@ class Runner:
             worker.join()  # it stops its servers and removes their folders
             return True
         state.heard_at = time.monotonic()
-        if isinstance(each, Batch):
+        if isinstance(each, LoadedCode):
             state.ending.loaded = each
             self.on_load(each)
         else:

@@ -19,8 +19,8 @@ from ...report.formatting import clean
 from ...report.safeguards import Entry, Outcome, Report, Result
 from ...sim.base.user_errors import AuthorError
 from ...sim.scenario import Scenario
-from ..campaign.batch import Campaign
 from ..campaign.executors import Pool
+from ..campaign.remote import Campaign
 from ..campaign.results import ResultsError
 from ..nemeses.default import reserve_numbers
 from ..nemeses.rehearsed.nemesis import unsynced_writes

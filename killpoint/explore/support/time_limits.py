@@ -45,6 +45,7 @@ class TimeLimit:
         self._start = _read_clocks()
         self._next_look = self._start.wall + seconds
         self._uncounted = 0.0
+        self._paused_at: float | None = None
 
     @classmethod
     def by_default(cls, seconds: float, scenario: type[Scenario]) -> Self:
@@ -65,6 +66,8 @@ class TimeLimit:
     @property
     def spent(self) -> float:
         """The seconds that have counted so far.  They never exceed the wall time, even if several threads compute."""
+        if self._paused_at is not None:
+            return self._paused_at
         wall = self.wall_seconds
         passed = min(max(self._measure_cpu(), wall / CAP), wall) if self.counts_cpu else wall
         return passed - self._uncounted
@@ -90,11 +93,12 @@ class TimeLimit:
 
     @contextmanager
     def pause(self) -> Iterator[None]:
-        """Give back the seconds that the block has taken."""
-        before = self.spent
+        """Count no seconds inside the block."""
+        self._paused_at = before = self.spent
         try:
             yield
         finally:
+            self._paused_at = None
             self._uncounted += self.spent - before
 
     def describe(self) -> str:

@@ -5,7 +5,7 @@ two processes, so nothing from a file or a network is unpickled.  A message that
 
 - A worker ignores Ctrl-C, which a terminal sends to all processes.  The parent decides what happens then.
 - A worker does not outlive its parent.  Linux kills it at once, and elsewhere it exits when it next uses its connection.
-- A worker starts no thread, so its job can fork.  Only the workers of a `WorkerPool` have one.
+- A worker starts no thread, so its job can fork.
 """
 
 from __future__ import annotations
@@ -15,18 +15,12 @@ import os
 import signal
 import subprocess
 import sys
-import threading
 import warnings
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
-from concurrent.futures import Future, ThreadPoolExecutor
-from concurrent.futures import wait as wait_for_futures
 from contextlib import contextmanager, suppress
-from functools import partial
 from multiprocessing.connection import Connection, Pipe, wait
-from queue import SimpleQueue
 from typing import Any, Self
 
-from ...properties._support.interruption import check_watcher
 from ...sim.base.proxies import mark_real_proxies
 from ...sim.base.user_errors import AuthorError, describe_user_error
 from .time_limits import running_workers
@@ -39,7 +33,6 @@ __all__ = [
     "WorkerAuthorError",
     "WorkerDiedError",
     "WorkerError",
-    "WorkerPool",
     "answer_calls",
     "messages",
     "wait_for_any",
@@ -49,9 +42,6 @@ type Job = Callable[[Connection], None]
 
 POLL = 0.1
 """Seconds between two checks for a stop request while the parent waits for workers."""
-
-LAST_CALL = 0.2
-"""Seconds that a closing pool waits for the calls in progress, before it kills their workers."""
 
 _PR_SET_PDEATHSIG = 1
 _BOOT = f"import sys; sys.path[:] = sys.argv[2:] or sys.path; from {__name__} import _main; _main(int(sys.argv[1]))"
@@ -195,7 +185,7 @@ class Worker:
         return self.join()
 
     def send_kill(self, number: int = signal.SIGKILL) -> None:
-        """End the process without waiting for it.  Unlike `kill`, this is safe while another thread receives from the worker."""
+        """End the process without waiting for it.  Another signal can ask it to answer early."""
         if self._exit_code is None:
             with suppress(ProcessLookupError):
                 os.kill(self._pid, number)
@@ -222,65 +212,6 @@ def messages(workers: Iterable[Worker], stop: Callable[[], bool] = lambda: False
                 running.remove(worker)
             else:
                 yield worker, message
-
-
-class WorkerPool(ThreadPoolExecutor):
-    """An executor that calls functions in up to `size` spawned workers.  Each of its threads waits for one worker at a time."""
-
-    def __init__(self, size: int) -> None:
-        super().__init__(size)
-        self._size = size
-        self._workers: list[Worker] = []
-        self._idle: SimpleQueue[Worker] = SimpleQueue()
-        self._busy: set[Worker] = set()
-        self._calls: list[Future[Any]] = []
-        self._stop_reader, self._stop_writer = Pipe(duplex=False)
-
-    def submit[T](self, function: Callable[..., T], /, *args: Any, **kwargs: Any) -> Future[T]:
-        """Schedule a call in a worker.  Workers are started here, because Linux kills each when the thread that started it ends."""
-        if len(self._workers) < self._size:
-            stop_fd = self._stop_reader.fileno()
-            worker = Worker.spawn(partial(_answer_until_stopped, stop_fd), pass_fds=[stop_fd])
-            self._workers.append(worker)
-            self._idle.put(worker)
-        future = super().submit(self._call, partial(function, *args, **kwargs))
-        self._calls = [call for call in self._calls if not call.done()]
-        self._calls.append(future)
-        return future
-
-    def _call[T](self, function: Callable[[], T]) -> T:
-        worker = self._idle.get()
-        self._busy.add(worker)
-        try:
-            return worker.call(function)
-        except WorkerDiedError as error:
-            raise WorkerError(f"its process {error}") from None
-        finally:
-            self._busy.discard(worker)
-            self._idle.put(worker)
-
-    def request_stop(self) -> None:
-        """Make `check_watcher.stop` return True in all workers."""
-        self._stop_writer.close()
-
-    def terminate_calls(self) -> None:
-        """Send SIGTERM to the busy workers.  A call may handle it, and return early."""
-        for worker in self._busy.copy():
-            worker.send_kill(signal.SIGTERM)
-
-    def close(self) -> None:
-        """Request a stop, cancel the calls that have not started, kill the workers that stay busy, and wait until all have exited."""
-        self.request_stop()
-        self.shutdown(wait=False, cancel_futures=True)
-        wait_for_futures([call for call in self._calls if not call.done()], LAST_CALL)
-        for worker in self._busy.copy():
-            worker.send_kill()
-        self.shutdown()
-        for worker in self._workers:
-            worker.connection.close()  # all first, so that the workers exit in parallel
-        for worker in self._workers:
-            worker.join()
-        self._stop_reader.close()
 
 
 @contextmanager
@@ -310,19 +241,6 @@ def answer_calls(parent: Connection) -> None:
             parent.send(function())
         except Exception as error:  # noqa: BLE001  # the parent raises it
             parent.send(_make_portable(error))
-
-
-def _answer_until_stopped(stop_fd: int, parent: Connection) -> None:
-    """Answer calls, and request a stop of the current one when the parent closes the pipe `stop_fd`."""
-    stopped = threading.Event()
-    check_watcher.stop = stopped.is_set
-
-    def wait_for_stop() -> None:
-        os.read(stop_fd, 1)
-        stopped.set()
-
-    threading.Thread(target=wait_for_stop, daemon=True).start()
-    answer_calls(parent)
 
 
 def _main(fd: int) -> None:

@@ -62,13 +62,13 @@ def has_own_profile() -> bool:
     return name.partition("-with-")[0] not in ("default", "ci")  # options such as --hypothesis-verbosity add "-with-..."
 
 
-def build_test(factory: Any, create: Function, chosen: settings, seed: int) -> Callable[[], None]:
+def build_test(factory: Any, create: Function, chosen: settings) -> Callable[[], None]:
     """Return a test whose machines come from `create`.  It has the database key and the `@reproduce_failure` of `factory`."""
     usual = get_machine_test(factory, settings=chosen)
     test = get_machine_test(create, settings=chosen)
     vars(test.hypothesis.inner_test).update(vars(usual.hypothesis.inner_test))
     setattr(test, REPRODUCE, getattr(usual, REPRODUCE))
-    setattr(test, SEED, seed)  # `@seed` would switch the database off
+    setattr(test, SEED, 0)  # only saved choices reach the engine, and `@seed` would switch the database off
     return test  # type: ignore[no-any-return]
 
 

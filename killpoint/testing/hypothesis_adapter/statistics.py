@@ -1,41 +1,27 @@
-"""Collect and print the statistics of a test that Hypothesis runs in batches."""
+"""Collect and print the statistics of a test whose examples run one at a time."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Mapping, Sequence
 from typing import Any
 
-from .internals import (
-    describe_statistics,
-    with_collector,
-)
+from .internals import describe_statistics
 
 
 class Statistics:
-    """The data behind `--hypothesis-show-statistics`, merged over all batches of a test."""
+    """The data behind `--hypothesis-show-statistics`, for one run or a whole test."""
 
     def __init__(self) -> None:
         self._merged: dict[str, Any] = {}
 
-    @property
-    def has_targets(self) -> bool:
-        """True if the test has called `hypothesis.target`."""
-        return bool(self._merged.get("targets"))
-
-    @contextmanager
-    def collect(self) -> Iterator[None]:
-        """Add the statistics of the Hypothesis test that runs in the block."""
-        with with_collector(self._merge):
-            yield
-
-    def add_example(self, seconds: float, events: Sequence[str], *, failed: bool) -> None:
-        """Add an example that ran without Hypothesis's engine."""
-        case = {"status": "interesting" if failed else "valid", "runtime": seconds, "drawtime": 0.0, "events": events}
-        self._merge({"generate-phase": {"test-cases": [case], "duration-seconds": seconds, "distinct-failures": int(failed)}})
+    def add_example(self, status: str, seconds: float, events: Sequence[str], scores: Mapping[str, float] = frozendict()) -> None:
+        """Add an example.  `status` is as in `Example`."""
+        case = {"status": status, "runtime": seconds, "drawtime": 0.0, "events": events}
+        phase = {"test-cases": [case], "duration-seconds": seconds, "distinct-failures": int(status == "interesting")}
+        self._merge({"generate-phase": phase, "targets": dict(scores)})
 
     def merge(self, other: Statistics) -> None:
-        """Add the examples that another process has run."""
+        """Add the examples of a later run."""
         self._merge(other._merged)
 
     def describe(self, test: str, stop_reason: str) -> str:

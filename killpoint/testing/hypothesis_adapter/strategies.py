@@ -25,10 +25,7 @@ class WeightedStrategy[T](SearchStrategy[T]):
 
 
 class ForcedInteger(SearchStrategy[int]):
-    """An integer below `end`, or `forced` unless that is None.  Saved steps repeat a forced value even where it is no longer forced.
-
-    Hypothesis calls a test flaky unless all examples of one batch force the same value.
-    """
+    """An integer below `end`, or `forced` unless that is None.  Saved steps repeat a forced value even where it is no longer forced."""
 
     def __init__(self, end: int, forced: int | None) -> None:
         super().__init__()

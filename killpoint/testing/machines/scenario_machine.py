@@ -31,9 +31,8 @@ __tracebackhide__ = True  # pytest shows the user's frames only
 class _Drawn:
     """A generated schedule that prints in one line among the rules.  The failure report lists its actions."""
 
-    def __init__(self, generated: Generated, *, simplest: bool) -> None:
+    def __init__(self, generated: Generated) -> None:
         self.generated = generated
-        self.simplest = simplest
 
     def __repr__(self) -> str:
         return f"<{format_count(len(self.generated.schedule.actions), 'action')} from {', '.join(self.generated.nemeses)}>"
@@ -80,7 +79,7 @@ class ScenarioMachine(BaseMachine):
     def begin(self, schedule: _Drawn) -> None:
         """Start the cluster under a generated schedule."""
         drawn, self._kp_nemeses, *_ = schedule.generated
-        self._kp_open(Cluster.from_schedule(self.scenario, drawn.replace(actions=())), simplest=schedule.simplest)
+        self._kp_open(Cluster.from_schedule(self.scenario, drawn.replace(actions=())))
         self._kp_follower = Follower(self.cluster, schedule.generated, contract=find_contract(self.scenario, self.mutant))
 
     @rule()  # type: ignore[untyped-decorator, unused-ignore]

@@ -12,6 +12,7 @@ from explore_scenarios import OneServer
 from killpoint.explore.campaign.check_timeout import CheckTimer, check_time_limit, monitor_checks
 from killpoint.explore.campaign.sampling_timer import sample_main_thread
 from killpoint.explore.generate import calibrate
+from killpoint.explore.support.limits import Limits
 from killpoint.properties import (
     Complete,
     History,
@@ -26,7 +27,6 @@ from killpoint.properties import (
     Status,
     Verdict,
 )
-from killpoint.properties._support.interruption import check_watcher
 from killpoint.properties.consistency import SequentiallyConsistent
 from killpoint.sim.schedule import Call, Schedule
 from killpoint.sim.session import run
@@ -159,6 +159,12 @@ class Stuck:
         return Verdict(self.name, Status.VALID, "it came back")
 
 
+@pytest.fixture
+def limits():
+    with Limits() as entered:
+        yield entered
+
+
 class Feeding(OneServer):
     properties: ClassVar = [Stuck(), Linearizable(Register()), Progress()]
     liveness: ClassVar = [Stuck()]
@@ -167,8 +173,9 @@ class Feeding(OneServer):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("stopped", [False, True])
-def test_a_hanging_monitor_is_unknown_and_the_run_continues(stopped, monkeypatch):
-    monkeypatch.setattr(check_watcher, "stop", lambda: stopped)
+def test_a_hanging_monitor_is_unknown_and_the_run_continues(stopped, limits):
+    if stopped:
+        limits.interrupt()
     patience = CheckTimer(lambda _line: None, limit=float("inf") if stopped else 0.3)
     schedule = Schedule("Feeding", 1, (Call(0.1, "c1", "write", {"value": 1}), Call(0.2, "c1", "read")), budget="unlimited")
     with monitor_checks(patience), sample_main_thread(patience.enforce_limit):
@@ -184,8 +191,8 @@ def test_a_hanging_monitor_is_unknown_and_the_run_continues(stopped, monkeypatch
     assert len(record.history.operations) == 2
 
 
-def test_a_stop_request_interrupts_the_check(monkeypatch):
-    monkeypatch.setattr(check_watcher, "stop", lambda: True)
+def test_a_stop_request_interrupts_the_check(limits):
+    limits.interrupt()
     patience = impatient()
     with monitor_checks(patience), sample_main_thread(patience.enforce_limit):
         record = run(Schedule(scenario="Patient", seed=1), Patient)

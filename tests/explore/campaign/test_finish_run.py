@@ -183,7 +183,7 @@ def list_suspected(state, **options):
 )
 def test_each_suspect_that_is_not_settled_becomes_a_doubt(state, settled, options, deferred, doubts):
     state.settle(settled)
-    assert state.list_deferred() == deferred
+    assert state.suspicions.sort_last_turns(state.deferred) == deferred
     assert list_suspected(state, **options) == doubts
 
 
@@ -192,17 +192,6 @@ def test_the_end_of_a_search_keeps_its_earlier_doubts(state):
     state.tally.given_doubts.append(stale)
     state.close()
     assert stale in state.tally.blocking
-
-
-@pytest.mark.parametrize(("seconds", "failing", "turns"), [(0, None, [3]), (3600, None, [3, 2, 1]), (3600, 2, [3, 2]), (0, 3, [3])])
-def test_last_turns_begin_with_the_proved_failure_and_end_at_a_failure_or_the_time_limit(state, seconds, failing, turns):
-    given = []
-
-    def take_turn(number):
-        given.append(number)
-        return number if number == failing else None
-
-    assert (state.give_last_turns(seconds, take_turn), given) == (failing, turns)
 
 
 def test_a_suspect_stays_if_its_next_turn_is_interrupted_and_goes_if_that_turn_ends(state):

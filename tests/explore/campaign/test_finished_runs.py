@@ -14,8 +14,9 @@ from suspected_systems import Behind, Dead
 
 from killpoint import Call, Inject, Scenario, Schedule, Unknown, faults, machine, operation, sample
 from killpoint.cli import main
-from killpoint.explore.campaign.batch import Batch, Campaign
+from killpoint.explore.campaign.remote import Campaign, LoadedCode
 from killpoint.explore.campaign.results import Results
+from killpoint.explore.campaign.tasks import Finished
 from killpoint.explore.generate import calibrate
 from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.report.campaigns.stats import Tally
@@ -208,7 +209,7 @@ def test_a_results_file_is_unknown_until_its_suspect_is_decided(capsys):
     def add(number):
         tally = Tally()
         tally.add(run(Schedule("Dead", 0, (Call(0.1, "c1", "work", {}),)), Dead))
-        results.add(1, Batch(number, [tally]))
+        results.add(1, {number: Finished(tally, LoadedCode())}, Tally())
 
     def show():
         code = main(["campaign", "results.db", "--json"])

@@ -2,8 +2,9 @@
 
 import pytest
 
-from killpoint.explore.campaign.batch import Batch, Campaign
+from killpoint.explore.campaign.remote import Campaign, LoadedCode
 from killpoint.explore.campaign.results import Results
+from killpoint.explore.campaign.tasks import Finished
 from killpoint.report.campaigns.stats import Tally
 from killpoint.sim.base.doubts import Doubt, Severity
 
@@ -15,7 +16,8 @@ def results(tmp_path):
 
 
 def make_batch(first, *statuses):
-    return Batch(first, [Tally(schedules=1, operations={"get": {"ok": 1}}, properties={"NoCrash": {status: 1}}) for status in statuses])
+    tallies = [Tally(schedules=1, operations={"get": {"ok": 1}}, properties={"NoCrash": {status: 1}}) for status in statuses]
+    return {number: Finished(tally, LoadedCode()) for number, tally in enumerate(tallies, first)}, Tally()
 
 
 @pytest.mark.parametrize(
@@ -23,9 +25,9 @@ def make_batch(first, *statuses):
 )
 def test_only_the_batch_of_a_suspect_decides_it(results, seed, first, status):
     results.store_suspects(1, {4: Doubt("suspected", Severity.WARNING, "Schedule 4.", "", "NoHang")}, ())
-    results.add(seed, make_batch(first, "valid", "valid"))
+    results.add(seed, *make_batch(first, "valid", "valid"))
     results.store_suspects(2, {}, [4])
-    results.add(1, make_batch(0, "valid"))
+    results.add(1, *make_batch(0, "valid"))
     assert results.tally().status == status
 
 
@@ -33,13 +35,19 @@ def test_only_the_batch_of_a_suspect_decides_it(results, seed, first, status):
 @pytest.mark.parametrize("seed", [1, 2])
 def test_each_schedule_of_each_seed_counts_once(results, seed, status):
     for _ in range(2):
-        results.add(seed, make_batch(0, "valid", status))
-        results.add(3 - seed, make_batch(0, "valid"))
+        results.add(seed, *make_batch(0, "valid", status))
+        results.add(3 - seed, *make_batch(0, "valid"))
     assert (results.tally().schedules, results.tally().status) == (3, status)
 
 
 def test_a_resumed_campaign_runs_each_schedule_that_its_seed_lacks(results):
-    results.add(1, make_batch(1, "valid", "valid"))
-    results.add(1, make_batch(6, "valid"))
-    results.add(2, make_batch(3, "valid"))
-    assert list(results.missing(1, 0, 8, 2)) == [(0, 1), (3, 5), (5, 6), (7, 8)]
+    results.add(1, *make_batch(1, "valid", "valid"))
+    results.add(1, *make_batch(6, "valid"))
+    results.add(2, *make_batch(3, "valid"))
+    assert list(results.missing(1, 0, 8)) == [0, 3, 4, 5, 7]
+
+
+def test_a_schedule_that_two_commands_store_counts_once(results):
+    results.add(1, *make_batch(1, "valid", "valid"))
+    results.add(1, *make_batch(0, "valid", "valid", "valid", "valid"))
+    assert (results.seeds(), results.tally().schedules) == ({1: 4}, 4)

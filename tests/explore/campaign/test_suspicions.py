@@ -21,18 +21,18 @@ from killpoint import Scenario, Schedule, machine
 from killpoint.cli import explore as command
 from killpoint.cli import main
 from killpoint.cli.arguments import INTERRUPTED
-from killpoint.explore.campaign import finish, search_state, suspicions
+from killpoint.explore.campaign import finish, suspicions
 from killpoint.explore.campaign.abandon import RunAbandoned
 from killpoint.explore.campaign.suspicions import Suspicions
+from killpoint.explore.support import limits
 from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.explore.support.time_limits import TimeLimit
-from killpoint.properties._support.interruption import check_watcher
 from killpoint.sim.base.doubts import Doubt, Severity
 from killpoint.sim.recovery import Suspicion, availability, hangs, paces
 from killpoint.sim.session import run
 from killpoint.sim.session.recovery_phase import RecoveryPhase
 from killpoint.sim.workload.storms import StormError
-from killpoint.testing.machines.search import batches, config
+from killpoint.testing.machines.search import config
 from killpoint.testing.machines.search.failed_run import FailedRun
 
 pytestmark = pytest.mark.medium
@@ -158,8 +158,15 @@ def test_a_timed_machine_confirms_its_first_suspect_at_once(monkeypatch, has_rul
     monkeypatch.setattr(Suspicions, "watch", lambda self, number, **options: turns.append(number) or watch(self, number, **options))
     with pytest.raises(AssertionError, match="NoHang"):
         run_test(make_machine("Dead", has_rules=has_rules), jobs=1)
-    assert turns.count(0) > 1
-    assert max(turns) <= 1  # the first run of a machine with rules has no fault
+    assert turns == [0] * (1 + has_rules)  # a machine with rules then holds its failure
+
+
+def test_a_timed_command_continues_the_proof_of_its_first_suspect(monkeypatch, capsys):
+    monkeypatch.setattr(suspicions, "FIRST_TURN", 0.0)
+    turns, watch = [], Suspicions.watch
+    monkeypatch.setattr(Suspicions, "watch", lambda self, number, **options: turns.append(number) or watch(self, number, **options))
+    code, result, _, _ = explore(capsys, "Dead")
+    assert (code, result["failure"]["found_at"], turns) == (1, 0, [0])
 
 
 @pytest.mark.filterwarnings("ignore:This process .* is multi-threaded")
@@ -225,19 +232,18 @@ def test_a_confirmation_that_uses_up_its_last_turn_fails_a_machine(monkeypatch, 
 @pytest.mark.usefixtures("_two_timed_schedules")
 @pytest.mark.parametrize("jobs", [1, 2])
 def test_a_suspect_that_gets_no_last_turn_is_a_warning(monkeypatch, jobs):
-    monkeypatch.setattr(search_state, "run_deferred", lambda *_arguments: None)
-    monkeypatch.setattr(batches.BatchSearch, "is_confirmation_due", lambda _search: False)
+    monkeypatch.setattr(Suspicions, "sort_last_turns", lambda *_arguments: [])
+    monkeypatch.setattr(Suspicions, "extended", -1)
     with pytest.raises(AssertionError, match=r"warning \[suspected\]: The time limit .* 1 other schedule too"):
         run_test(machine(systems.Dead), jobs=jobs, strict=True)
 
 
 def test_a_confirmation_whose_check_is_cut_short_stays_open(monkeypatch, capsys):
     def cut_short(*arguments):
-        check_watcher.stopped = True  # as the end of the minute does to a slow check
+        limits._entered[-1].has_cut_check = True  # as the end of the minute does to a slow check
         return replace(confirm(*arguments), verdicts=())
 
     confirm = finish.repeat_with_catch_up
-    monkeypatch.setattr(check_watcher, "stopped", False)
     monkeypatch.setattr(finish, "repeat_with_catch_up", cut_short)
     _, _, [doubt], _ = explore(capsys, "Behind", "--examples=1")
     assert doubt["subject"].startswith("Converges")
@@ -343,10 +349,10 @@ def test_a_marked_test_keeps_its_failure_during_the_control_runs():
 
 MACHINE = """
 from killpoint import machine
-from killpoint.testing.machines.search.batches import BatchSearch
+from killpoint.explore.campaign.suspicions import Suspicions
 from suspected_systems import Costly
 
-BatchSearch.is_confirmation_due = lambda _search: False  # or the first suspect would be decided before a second one exists
+Suspicions.extended = -1  # or the first suspect would be decided before a second one exists
 TestCostly = machine(Costly).TestCase
 """
 EXPLORE = ("killpoint", "explore", f"{systems.__file__}:Costly", "--jobs=2")

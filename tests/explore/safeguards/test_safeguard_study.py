@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from killpoint import Scenario
-from killpoint.explore.campaign.batch import Campaign
+from killpoint.explore.campaign.remote import Campaign
 from killpoint.explore.safeguards.finder import Need, Program
 from killpoint.explore.safeguards.study import Study
 

@@ -3,7 +3,8 @@
 import pytest
 import trio
 
-from killpoint.explore.campaign.batch import Campaign, run_batch
+from killpoint.explore.campaign import search
+from killpoint.explore.catalog import find_scenario
 from killpoint.model.civictrust.document import Document
 from killpoint.model.civictrust.intents import IntentLog
 from killpoint.model.wal import file
@@ -13,9 +14,9 @@ from killpoint.real.disk import RealDisk
 @pytest.mark.slow
 def test_no_schedule_breaks_a_property(monkeypatch):
     monkeypatch.setattr(file, "SEGMENT_SIZE", 1500)
-    batch = run_batch(Campaign("civictrust", 3), 0, 25)
-    assert not batch.failures
-    assert sum(tally.struck["power-loss"] != {} for tally in batch.tallies) > 10
+    records = []
+    assert search(find_scenario("civictrust"), seed=3, examples=25, each=lambda _number, record: records.append(record)) is None
+    assert sum(any(strike.fault == "power-loss" and strike.struck for strike in record.strikes) for record in records) > 10
 
 
 def test_a_log_of_intents_does_not_grow_for_ever(monkeypatch, tmp_path):

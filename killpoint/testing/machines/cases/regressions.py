@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import unittest
 from contextlib import suppress
-from itertools import islice
 from pathlib import Path
 from typing import TypeGuard
 
@@ -15,7 +14,6 @@ from ....explore.campaign.doubtful_runs import repeat_saved_doubts
 from ....explore.catalog import refers_to
 from ....explore.explain.failure import FailureReport
 from ....explore.findings.finding import explain_in_time
-from ....explore.findings.nearby import list_nearby
 from ....explore.findings.regressions import NearbyResult, SavedFailure, saved_failures
 from ....explore.storage.unchanged import list_replay_doubts
 from ....properties.verdict import Status
@@ -28,7 +26,6 @@ from ....sim.schedule import EXT4, Action, Call, Schedule, is_rule_action
 from ....sim.session import run
 from ...doubts import list_failing, make_doubt_error, note_doubts
 from ...errors import PropertyFailedError
-from ...jobs.lookahead import Lookahead, describe_failure
 from ...reports import Reporter, attach_notes, attach_report
 from ..replays.action_player import ALL_INVARIANTS
 from ..runs.core import MachineCore
@@ -37,6 +34,7 @@ from ..search.config import Config
 from ..search.failed_run import STEPS, FailedRun, hash_rules
 from ..search.stateful import replay_steps
 from ..standard.overrides import is_standard
+from .nearby import run_nearby
 
 __all__ = ["Regressions"]
 
@@ -145,31 +143,14 @@ class Regressions:
         """Run the nearby timings of a passing run, unless they need no machine and have just passed for another."""
         passed = self._options.passed_nearby
         if passed is None or record.schedule.machine is not None:
-            return self._run_nearby(record, scenario)
+            return run_nearby(self._config, self._execute, record, scenario)
         key = self._kind.scenario, repr(record.schedule), record.digest
         if key in passed:
             return NearbyResult(passed[key])
-        result = self._run_nearby(record, scenario)
+        result = run_nearby(self._config, self._execute, record, scenario)
         if result.failing is None:
             passed[key] = result.tried
         return result
-
-    def _run_nearby(self, record: Record, scenario: type[Scenario]) -> NearbyResult:
-        timings = {f"nearby timing {number}": each for number, each in enumerate(list_nearby(record, scenario), 1)}
-
-        def work(task: str) -> object:
-            nearby = self._execute(timings[task][1])
-            return True if nearby.failure is None else describe_failure(nearby, scenario, self._config.name)
-
-        with Lookahead(self._options, self._config.source.roots, work) as jobs:
-            for tried, (task, (change, schedule)) in enumerate(timings.items(), 1):
-                if jobs.take(task, islice(timings, tried, None)):
-                    continue
-                nearby = self._execute(schedule)
-                if nearby.failure is not None:
-                    return NearbyResult(tried, change, nearby)
-                jobs.confirm_pass(task)
-        return NearbyResult(len(timings))
 
     def _owns(self, reference: str, path: Path) -> bool:
         """Return True if a file names this very scenario.  Two test files may have scenarios of the same name."""

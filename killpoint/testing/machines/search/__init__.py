@@ -1,1 +1,1 @@
-"""The search of a machine: its settings, the division of its work, its batches and its counts."""
+"""The search of a machine: its settings, the division of its work, its runs and its counts."""

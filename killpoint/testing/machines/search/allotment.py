@@ -26,19 +26,18 @@ from ....explore.nemeses.shares import UNMEASURED, Allocator, Share
 from ....explore.support.options import current
 from ...hypothesis_adapter.rules import has_invariants, list_initializers
 from ..aiming.aimed_fault import NEMESES, list_aims_between
-from ..aiming.aims import AimChooser, AimKind, Attempt
+from ..aiming.aims import AimChooser, AimKind, Attempt, Survey
 from ..runs.core import MachineCore
 from ..runs.link import RunPlan
 from ..runs.members import keeps_rule
 from ..standard.cluster_strategies import GUIDED, NUMBERS
 from ..standard.overrides import create_drawer, has_all_calls, has_user_rules, list_standard_operations
 from ..standard.variants import has_nemesis
-from .batch import BatchResult
 
-__all__ = ["AIMED", "EXPLORED", "FREE", "MIXED", "Allotment", "Turn", "choose_shares"]
+__all__ = ["AIMED", "EXPLORED", "FREE", "MIXED", "Allotment", "RunResult", "Turn", "choose_shares"]
 
 FREE, EXPLORED, AIMED, MIXED = "free", "explored", "aimed", "mixed"
-"""The rows, in the order of their first turns.  A first run that is free has no plan, and reads the example database."""
+"""The rows, in the order of their first turns."""
 
 _WITHOUT_RULES = {FREE: 1, EXPLORED: 15}
 """The standard rules alone seldom find what the nemeses miss."""
@@ -55,6 +54,14 @@ _NEMESIS_STEPS = 15
 """The steps of a run in which a nemesis plays.  The nemesis adds about as much work as the other runs' further steps."""
 _PENDING = 1 / 4
 """The part of the earlier runs whose results a plan does not need.  Eight jobs are busy from run 28 on."""
+
+
+class RunResult(NamedTuple):
+    """The facts about a run on which the plans of later ones depend.  With `is_unrepeatable`, passing steps have failed the second time."""
+
+    work: int = 0
+    survey: Survey | None = None
+    is_unrepeatable: bool = False
 
 
 class Turn(NamedTuple):
@@ -115,9 +122,9 @@ def _list_aim_kinds(kind: type[MachineCore]) -> list[AimKind]:
 
 
 class Allotment:
-    """The turns of one search.  `results` gets an entry for each finished batch, by its number."""
+    """The turns of one search.  `results` gets an entry for each finished run, by its number."""
 
-    def __init__(self, kind: type[MachineCore], seed: int, shares: Mapping[str, int], results: Mapping[int, BatchResult]) -> None:
+    def __init__(self, kind: type[MachineCore], seed: int, shares: Mapping[str, int], results: Mapping[int, RunResult]) -> None:
         self._kind = kind
         self._results = results
         order = [name for name in (FREE, EXPLORED, AIMED, MIXED) if name in shares]
@@ -138,7 +145,7 @@ class Allotment:
         return fmean(self._works[row] or [_SET_UP])
 
     def find_turn(self, number: int) -> Turn | None:
-        """Return the turn of a batch, or None while it needs the result of an unfinished one."""
+        """Return the turn of a run, or None while it needs the result of an unfinished one."""
         while len(self._turns) <= number:
             position = len(self._turns)
             if not self._charge_up_to(position - int(position * _PENDING)):
@@ -149,7 +156,7 @@ class Allotment:
         return self._turns[number]
 
     def _charge_up_to(self, end: int) -> bool:
-        """Take the results of the batches before `end`.  Return False if one is missing."""
+        """Take the results of the runs before `end`.  Return False if one is missing."""
         while self._known < end:
             result = self._results.get(self._known)
             if result is None:

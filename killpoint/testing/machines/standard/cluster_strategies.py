@@ -116,11 +116,8 @@ def schedule_parts() -> st.SearchStrategy[list[Action]]:
 
 
 def begin_example(search: Link) -> None:
-    """Make the first draw of an example, and reject the example if it does not suit its batch."""
-    digits = draw_now(_DIGITS)  # in every batch, so that saved steps have their choices in the same order
-    is_first = search.batch == 0 and search.plan is None
-    if not digits and not is_first:  # every batch begins with Hypothesis's simplest example
-        reject()
+    """Make the first draw of an example, and reject the example if it does not suit its plan."""
+    digits = draw_now(_DIGITS)  # in every example, so that saved steps have their choices in the same order
     if search.plan is not None and search.plan.is_alone and is_interleaved(digits * NUMBERS):
         reject()
     search.begin_example(digits)
