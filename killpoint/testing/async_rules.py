@@ -47,13 +47,18 @@ class _Request:
 class AsyncRules:
     """The coroutines of one run.
 
+    Args:
+        cluster: The run's cluster.
+        count_request: Gets the name of each coroutine that has sent a request or data, and whether any data has come back meanwhile.
+
     Attributes:
         task: The one that is running, or None.
     """
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: Cluster, count_request: Callable[[str, bool], None]) -> None:
         _check_scenario(cluster)
         self._cluster = cluster
+        self._count_request = count_request
         self._session = cluster._kp_session
         self._client = cluster.clients[0]
         self._machine = self._session.world.machines[self._client]
@@ -67,7 +72,7 @@ class AsyncRules:
         """Return the result of a coroutine, or raise its exception.  Discard the example if its host dies."""
         task = ClientTask(coroutine, _is_outcome, capture_example())
         try:
-            self._start(task)
+            began = self._start(task)
             self._wait_for(task)
         finally:
             self.task = None
@@ -77,6 +82,8 @@ class AsyncRules:
             _close_unstarted(coroutine)
         if forgotten:
             raise ScenarioError(f"{task.name} never awaited its call of {forgotten[0]}: write `await self.cluster.call(...)`")
+        if self._machine.asked_at >= began:
+            self._count_request(task.name, self._machine.heard_at >= began)
         if task.error is not None:
             raise _choose_error(task.error)
         return task.result  # type: ignore[return-value]
@@ -100,15 +107,18 @@ class AsyncRules:
             raise answer
         return answer._read_result()
 
-    def _start(self, task: ClientTask) -> None:
+    def _start(self, task: ClientTask) -> float:
+        """Start a task once its client is idle, and return that time."""
         cluster, session = self._cluster, self._session
         is_ready = cluster._kp_run_until(lambda: session.is_idle(self._client), cluster._kp_find_patience())
         if not is_ready or self._incarnation not in (None, self._machine.incarnation):
             _discard()
         self._incarnation = self._machine.incarnation
         self.task = task
+        began = cluster.now
         session.start_task(self._client, task)
         cluster._kp_pass_tick()
+        return began
 
     def _wait_for(self, task: ClientTask) -> None:
         cluster, machine = self._cluster, self._machine

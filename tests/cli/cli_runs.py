@@ -12,6 +12,7 @@ import pytest
 
 from killpoint.cli import main
 from killpoint.cli.interrupt import Interruptible
+from killpoint.explore.campaign.driver import Search
 
 SCENARIOS = Path(__file__).resolve().parents[1] / "explore"
 REGISTER = "replicated_register.py:ReplicatedRegister"
@@ -57,7 +58,7 @@ def in_process(capsys: pytest.CaptureFixture[str]) -> Killpoint:
 def interrupted_after(calls: int, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     """Simulate Ctrl-C when a command checks for an interrupt for the `calls`-th time."""
     asked = 0
-    real = Interruptible.__call__
+    real, enter, advance, entered = Interruptible.__call__, Interruptible.__enter__, Search._advance, []
 
     def ask(self: Interruptible) -> bool:
         nonlocal asked
@@ -68,4 +69,6 @@ def interrupted_after(calls: int, monkeypatch: pytest.MonkeyPatch) -> Iterator[N
 
     with monkeypatch.context() as patch:
         patch.setattr(Interruptible, "__call__", ask)
+        patch.setattr(Interruptible, "__enter__", lambda self: entered.append(self) or enter(self))
+        patch.setattr(Search, "_advance", lambda self: not ask(entered[-1]) and advance(self))
         yield

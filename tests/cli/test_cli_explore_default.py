@@ -41,9 +41,7 @@ def explored(capsys: pytest.CaptureFixture[str], *arguments: str) -> tuple[int, 
 @pytest.mark.usefixtures("minute")
 @pytest.mark.parametrize("jobs", [1, 2])
 def test_the_default_campaign_is_timed_and_prints_a_resume_command(capsys, monkeypatch, jobs):
-    monkeypatch.setattr(
-        "killpoint.explore.campaign.runner.Runner.patience", 120.0
-    )  # on a busy machine, workers start slowly
+    monkeypatch.setattr("killpoint.explore.campaign.runner.Runner.patience", 120.0)  # on a busy machine, workers start slowly
     began = time.monotonic()
     code, out = explored(capsys, ONE_SERVER, "--seed", "2", "--jobs", str(jobs))
     assert code == 0, out

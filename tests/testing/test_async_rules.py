@@ -351,3 +351,29 @@ def test_a_run_whose_client_dies_within_a_rule_is_discarded():
 
     explore(Dying, 4)
     assert set(ended) == {False}
+
+
+async def ignore_requests(host):
+    while True:
+        await host.receive()
+
+
+def test_a_rule_that_catches_every_timeout_cannot_pass():
+    class Unanswered(Listing):
+        scenario = type("Deaf", (Store,), {"hosts": {"db": ignore_requests}})
+
+    with pytest.raises(AssertionError, match=r"unknown \[rule-never-answered\].*an_added_name_is_listed"):
+        explore(Unanswered, 8)
+
+
+def test_a_rule_that_only_sends_and_sleeps_needs_no_answer():
+    class Notifying(ClusterMachine):
+        scenario = type("Deaf", (Store,), {"hosts": {"db": ignore_requests}})
+
+        @rule()
+        async def notify(self):
+            self.client.send("db", "news")
+            await trio.sleep(0.1)
+
+    explore(Notifying, 8)
+    assert Notifying.tally.schedules == 8
