@@ -56,7 +56,7 @@ class RunOptions(msgspec.Struct, frozen=True, kw_only=True):
         watch: Creates the run's watcher, before its hosts exist.
         probes: Check `NoHang`.  A run with another failure is never probed, so its record does not depend on this.
         brief: Give `NoHang`, `Available` and catching up only a **glance**, with fewer calls and waits of seconds.  A glance can take a
-            slow recovery for a stall, or miss a rare one.  So it only selects among the variations of a run that is known to fail.
+            slow or excused recovery for a stall, or miss a rare one.  So it only selects among the variations of a run that is known to fail.
         horizon: End the run early.  Unlike a glance, it is the same as the full run for as long as it lasts.
     """
 

@@ -54,8 +54,7 @@ class Experiment:
         self._caller = caller
         self._record = record
         self._calm = calm
-        self._full_deadline = deadline
-        self._deadline = caller.options.limit_wait(deadline)
+        self._deadline = deadline
         self._crashes = list_crashes(record.history, caller.world.membership.services)
         self._batches = _split_crashes(self._crashes, limit)
         played = record.pinned or record.schedule  # it has the actions of a machine's rules too
@@ -79,7 +78,7 @@ class Experiment:
                 doubt = UNFINISHED
         crash = self._find_fatal_crash(rerun)
         if crash is not None and self._is_cured_by_delay(crash, rerun):
-            delay = f"{self._full_deadline:,.0f} s"
+            delay = f"{self._deadline:,.0f} s"
             return _add_evidence(confirm(), f"it recovers if the other hosts notice the crash of {crash.host} {delay} later")
         # An excused stall is a doubt, because the reruns may have missed the timing that a bug needs.
         return doubt
@@ -97,7 +96,7 @@ class Experiment:
 
     def _is_cured_by_delay(self, crash: Crash, rerun: _Rerun) -> bool:
         """Return True if the system recovers only when the other hosts notice a crash much later."""
-        seconds = self._full_deadline  # a glance's wait would not outlast a cool-down
+        seconds = self._deadline
         delayed = rerun(self._pause((crash.time, seconds)), False)
         if not isinstance(delayed, Mark) or delayed.status is not Status.VALID:
             return False

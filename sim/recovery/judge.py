@@ -170,9 +170,12 @@ def _check_hang(run: EndedRun, record: Record) -> Record:
 
 def _probe(run: EndedRun, record: Record) -> Finding:
     """Call the system after its run, and return whether it still works."""
-    case = _open_case(run, record, run.phase.state_terms())
+    terms, needs_experiment = run.phase.state_terms(), run.phase.promise in (Recovery.LIKELY, Recovery.POSSIBLE)
+    if needs_experiment and run.caller.options.brief:  # a glance only looks for the stall, and leaves its excuses to the proof
+        terms, needs_experiment = terms._replace(is_owed=True), False
+    case = _open_case(run, record, terms)
     outcome = check_recovery(case, run.tear_down) if run.is_disturbed() else check_silence(case)
-    if run.phase.promise not in (Recovery.LIKELY, Recovery.POSSIBLE):
+    if not needs_experiment:
         return _conclude(outcome)
     if isinstance(outcome, Verdict | Unproved):
         outcome = _judge_outage(run, record, outcome)

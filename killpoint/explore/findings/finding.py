@@ -31,11 +31,12 @@ from ...report.failures.fitting import wrap_lines
 from ...report.formatting import clean, format_count
 from ...report.run_secrets import note_run_secrets
 from ...report.text import conditions_text, unusual_conditions_text
-from ...sim.record import Record
+from ...sim.record import Record, is_stall
 from ...sim.scenario import Scenario
 from ...sim.scenario.hash_seed import OWN_SEED
 from ..campaign.abandon import SPARE, RunAbandoned, abandon_after
 from ..campaign.check_timeout import seconds_in
+from ..campaign.suspicions import LAST_TURN
 from ..determinism.compare import find_divergence
 from ..determinism.confirm import Confirmation, confirm_meanwhile, needs_this_process
 from ..determinism.report import summarize_divergence
@@ -225,10 +226,6 @@ class _ShrinkingClock:
             self._due = min(self._due, now)
         return now >= self._due
 
-    def is_short_of_time(self) -> bool:
-        """Return True once a third of the time has passed.  A stall must then be proved, and its long runs need the rest."""
-        return self._due - self._limit.spent < self.seconds * 2 / 3
-
     def _estimate_full_run(self) -> float:
         """Return the seconds to keep for one more glance and a full run, with a margin."""
         if self._shrinker.best is self._first:  # only glances were measured, and a full run waits about 20 times as long
@@ -313,11 +310,12 @@ def shrink_and_save(
     limit = start_shrink_limit(scenario)  # after the save, so that a mistyped variable cannot lose the failure
     clock = _ShrinkingClock(shrinker, limit)
     shrinker.late = clock.is_late
-    shrinker.is_short_of_time = clock.is_short_of_time
     shrinker.better = draft.improve
     if limit.seconds:
         begin("shrinking")
-    with abandon_after(limit.start_another(clock.seconds), SPARE):
+    # No candidate begins after the limit.  But giving up the proof of a stall would lose all the work.
+    spare = LAST_TURN if is_stall(unshrunk) and not _is_limit_given() else SPARE
+    with abandon_after(limit.start_another(clock.seconds), spare):
         shrunk = shrinker.shrink()
     begin("saving the failure")
     seconds, spent, cap_note = limit.wall_seconds, limit.spent, limit.describe_cap()

@@ -47,9 +47,6 @@ __all__ = ["BUDGET", "Shrinker", "Shrunk", "shrink"]
 BUDGET = 10_000
 """The default limit on the runs for shrinking one failure.  The commands and the pytest plugin also have a time limit."""
 
-_UNPROVED_RUNS = 100
-"""The candidates after which a stall may get a full run before the final one.  That run costs about as much as 20 of them."""
-
 _ARGUMENT_RUNS, _COSTLY_ARGUMENT_RUNS = 500, 20
 """The most runs for the arguments from strategies, in a cheap scenario and in an expensive one."""
 
@@ -123,7 +120,6 @@ class Shrinker(CandidateRunner):
         super().__init__(scenario, record, budget=BUDGET if budget is None else budget, each=each, stop=lambda: stop() or self.late())
         self.interrupted = stop
         self.late: Callable[[], bool] = lambda: False
-        self.is_short_of_time: Callable[[], bool] = lambda: False
         self._deleted_to = len(record.schedule.actions)
         self._round = choose_round(scenario)
         self._first = first
@@ -249,10 +245,8 @@ class Shrinker(CandidateRunner):
                 self._position = 0
 
     def _needs_early_proof(self) -> bool:
-        """Return True if a misleading glance or a kill would now lose much work, or leave no time to repeat it."""
-        if 2 * load(self.schedule) > load(self.best.schedule):
-            return False
-        return not is_stall(self.record) or self.runs >= min(_UNPROVED_RUNS, self._budget // 3) or self.is_short_of_time()
+        """Return True if a misleading glance would now lose much work.  The proof of a stall is too costly to repeat."""
+        return not is_stall(self.record) and 2 * load(self.schedule) <= load(self.best.schedule)
 
     def _result(self, *, finished: bool) -> Shrunk:
         actions, decisions = len(self._original.actions), len(self._original.overrides)

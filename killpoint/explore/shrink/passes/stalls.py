@@ -29,7 +29,7 @@ def delete_after_last_success(runner: CandidateRunner) -> None:
 def keep_crashes_of_one_host(runner: CandidateRunner) -> None:
     """Delete the faults that crash any host but one.  Cost: up to one run for each crashed host.
 
-    A stall after more crashes than the scenario tolerates takes several reruns to prove, and so would each later candidate.
+    A stall after more crashes than the scenario tolerates takes several reruns to prove, and may turn out to be excused.
     """
     record, actions = runner.record, runner.schedule.actions
     struck = {host for strike in record.strikes for host in strike.hosts}
