@@ -114,7 +114,7 @@ def test_the_gravest_suspect_of_each_property_sets_its_severity(tmp_path, others
 def test_a_failure_that_a_worker_has_proved_gets_the_first_turn_until_it_is_decided(tmp_path):
     suspicions = Suspicions(Scenario, "file.py:Scenario", tmp_path, "seed 0", print, limit=TimeLimit(60))
     suspicions.adopt([DEFERRED, DEFERRED._replace(number=2, has_failed=True)])
-    assert suspicions.sort([0, 1, 2]) == [2, 1, 0]
+    assert suspicions.sort_last_turns([0, 1, 2]) == [2, 1, 0]
     suspicions.clear(2)
     assert [doubt.severity for doubt in suspicions.close()] == ["warning"]
 

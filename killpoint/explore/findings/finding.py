@@ -193,14 +193,19 @@ class _UnshrunkFile:
 
 
 class _ShrinkingClock:
-    """Ends shrinking in time for the explanation, and for the full run that a result of glances needs."""
+    """Ends shrinking in time for the explanation, and for the full run that a result of glances needs.
+
+    Attributes:
+        proves_later: Whether that run may come after the limit.  The proof of a stall can take half of the default one.
+    """
 
     def __init__(self, shrinker: Shrinker, limit: TimeLimit) -> None:
         self._shrinker = shrinker
-        self._first = shrinker.best
+        self._first = self._kept = shrinker.best
+        self.proves_later = is_stall(shrinker.best) and not _is_limit_given()
         self._limit = limit
         self._due = self.seconds = limit.seconds * (1 - _EXPLAINING_SHARE)
-        self._asked_at = self._longest_run = 0.0
+        self._asked_at = self._longest_run = self._kept_run = 0.0
         self._needs_trials = crashes.has_crashed_disk(shrinker.best)
 
     @property
@@ -210,17 +215,21 @@ class _ShrinkingClock:
         Slow runs need more than the usual share.  The trials that find a cause on the disk get their time on top, because the report needs
         them more than the shrinker's last passes.
         """
-        seconds = max(_EXPLAINING_RUNS * self._longest_run, self._limit.seconds * _EXPLAINING_SHARE)
+        seconds = max(_EXPLAINING_RUNS * self._kept_run, self._limit.seconds * _EXPLAINING_SHARE)
         if self._needs_trials:
-            seconds += min(trials.RUNS * self._longest_run, crashes.LIMIT)
+            seconds += min(trials.RUNS * self._kept_run, crashes.LIMIT)
         return min(seconds, self._limit.seconds / 2)
 
     def is_late(self) -> bool:
         """Return True if no further candidate may start.  The time between two calls counts as one run."""
         now = self._limit.spent
         self._longest_run = max(self._longest_run, now - self._asked_at)
+        if self._shrinker.record is not self._kept:  # the explanation repeats only the smallest run
+            self._kept, self._kept_run = self._shrinker.record, now - self._asked_at
+        elif self._kept is self._first:
+            self._kept_run = self._longest_run
         self._asked_at = now
-        if self._shrinker.is_unconfirmed and now + self._estimate_full_run() >= self._due:
+        if self._shrinker.is_unconfirmed and not self.proves_later and now + self._estimate_full_run() >= self._due:
             self._due = now
         if now + self.reserved >= self._limit.seconds:
             self._due = min(self._due, now)
@@ -313,9 +322,7 @@ def shrink_and_save(
     shrinker.better = draft.improve
     if limit.seconds:
         begin("shrinking")
-    # No candidate begins after the limit.  But giving up the proof of a stall would lose all the work.
-    spare = LAST_TURN if is_stall(unshrunk) and not _is_limit_given() else SPARE
-    with abandon_after(limit.start_another(clock.seconds), spare):
+    with abandon_after(limit.start_another(clock.seconds), LAST_TURN if clock.proves_later else SPARE):
         shrunk = shrinker.shrink()
     begin("saving the failure")
     seconds, spent, cap_note = limit.wall_seconds, limit.spent, limit.describe_cap()
