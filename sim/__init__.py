@@ -64,6 +64,7 @@ In `tests/project/`, `test_layers.py` checks the order, and `test_sim_interface.
 """
 
 import os
+import sys
 
 assert __name__.startswith("killpoint."), (
     f"import this package as killpoint.sim, not as {__name__}: a bare import makes a second copy of every class"
@@ -71,3 +72,8 @@ assert __name__.startswith("killpoint."), (
 
 # In a clone this folder is imported through a symlink.  Debuggers match breakpoints by the real path.
 __path__[:] = map(os.path.realpath, __path__)
+
+if sys.get_lazy_imports() == "all":  # our own imports would then run inside hosts and audit hooks
+    from .base.user_errors import AuthorError
+
+    raise AuthorError("Killpoint cannot simulate with all imports lazy: unset PYTHON_LAZY_IMPORTS, or call sys.set_lazy_imports in the app")

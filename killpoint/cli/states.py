@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from argparse import Namespace
 from collections.abc import Sequence
-from inspect import signature
 from typing import Any
 
 import msgspec
 
 from ..explore.catalog import find_space
 from ..explore.states import StateError, StateSpace, Visited, visit
+from ..properties._support.signatures import read_parameters
 from ..properties.verdict import Status
 from ..report.formatting import format_count
 from ..sim.base.user_errors import AuthorError, describe_user_error
@@ -65,7 +65,7 @@ def _create_space(reference: str, settings: dict[str, Any]) -> StateSpace[Any]:
     try:
         return make(**settings)
     except (TypeError, ValueError) as error:
-        known = ", ".join(signature(make).parameters) or "nothing"
+        known = ", ".join(read_parameters(make)) or "nothing"
         raise UsageError(f"{reference} cannot be made with these settings ({error}); it takes {known}") from None
 
 

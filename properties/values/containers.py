@@ -1,4 +1,4 @@
-"""Take apart and build the containers of `collections`, and the subclasses of built-in containers.
+"""Take apart and build the containers of `collections`, `frozendict`, and the subclasses of built-in containers.
 
 Such a container has **content**, which is a plain dict, list, set, bytearray or string, and **attributes**, such as a deque's `maxlen`.
 """
@@ -17,7 +17,7 @@ FACTORY = "default_factory"
 """The attribute of a `defaultdict`.  It is a function, which all copies share."""
 
 _CONTENT_TYPES: dict[type, type] = {
-    **dict.fromkeys((dict, ChainMap, UserDict), dict),
+    **dict.fromkeys((dict, frozendict, ChainMap, UserDict), dict),
     **dict.fromkeys((list, deque, UserList), list),
     set: set,
     bytearray: bytearray,
@@ -26,7 +26,7 @@ _CONTENT_TYPES: dict[type, type] = {
 
 
 def find_content_type(kind: type) -> type | None:
-    """Return the type of a container's content, or None for a class that is not a mutable container."""
+    """Return the type of a container's content, or None for a class that is not such a container."""
     return next((_CONTENT_TYPES[base] for base in kind.__mro__ if base in _CONTENT_TYPES), None)
 
 
@@ -46,19 +46,19 @@ def read_container(container: Any) -> tuple[Any, dict[str, Any]]:
 def build_container(kind: Any, content: Any, attributes: Mapping[str, Any]) -> Any:
     """Return a new container with the parts from `read_container`.  The class's own methods are not called."""
     rest = dict(attributes)
-    base: Any = next((each for each in (OrderedDict, dict, list, deque, set, bytearray) if issubclass(kind, each)), object)
-    container = base.__new__(kind)
+    base: Any = next((each for each in (OrderedDict, dict, frozendict, list, deque, set, bytearray) if issubclass(kind, each)), object)
+    container = base.__new__(kind, content) if base is frozendict else base.__new__(kind)
     if base is deque:
         deque.__init__(container, content, rest.pop("maxlen", None))
     elif base is OrderedDict:
         for key, item in content.items():
             OrderedDict.__setitem__(container, key, item)
-    elif base is not object:
-        base.__init__(container, content)
     elif issubclass(kind, ChainMap):
         rest.setdefault("maps", [content])
-    else:
+    elif base is object:
         rest["data"] = content
+    elif base is not frozendict:
+        base.__init__(container, content)
     for name, item in rest.items():
         object.__setattr__(container, name, item)
     return container

@@ -59,7 +59,7 @@ class Fingerprints:
         """Return a tuple of the class's number and the converted parts."""
         kind = type(value)
         if kind not in self._readers:
-            self._readers[kind] = len(self._readers), self._choose_reader(kind), issubclass(kind, frozenset | set | dict)
+            self._readers[kind] = len(self._readers), self._choose_reader(kind), issubclass(kind, frozenset | set | dict | frozendict)
         number, read, is_unordered = self._readers[kind]
         recent = self._recent
         parts: list[object] = [number]
@@ -85,6 +85,8 @@ class Fingerprints:
             return lambda mapping: enumerate(mapping.items())
         if issubclass(kind, dict):
             return dict.items
+        if issubclass(kind, frozendict):
+            return frozendict.items
         if issubclass(kind, msgspec.Struct):
             return msgspec.structs.astuple
         if is_url(kind):

@@ -176,6 +176,8 @@ class FrozenContainer(Snapshot):
         return not self == other
 
     def __hash__(self) -> int:
+        if issubclass(self._kp_kind, frozendict):  # the original may look its snapshot up, as a key
+            return hash(frozendict(self._kp_get_content()))
         return self._kp_base.__hash__(self)  # type: ignore[no-any-return]
 
     def __missing__(self, key: object) -> Any:

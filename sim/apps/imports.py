@@ -25,7 +25,7 @@ from typing import Any
 from ..base.frames import part_of_importlib
 from ..base.opened_files import note_host_file
 from ..base.read_log import active_read_log
-from ..cpython.lazy_imports import PendingSubmodules
+from ..cpython.lazy_imports import LazyMode, PendingSubmodules
 from ..interpose import current as running
 from ..interpose.filesystem.project_files import ProjectFiles
 from ..state.holders import globals_of
@@ -112,6 +112,7 @@ class HostModules:
         self._other_names: list[str] = []
         self._scanned = 0, ""
         self._pending = PendingSubmodules()
+        self._lazy_mode = LazyMode()
         self._found: dict[str, Any] = {}  # the specs of modules that are about to be imported
         self._importers: dict[int, int] = {}  # the simulated identity of each OS thread that imports outside
         self.swaps: tuple[Swap, ...] = (
@@ -132,6 +133,7 @@ class HostModules:
         modules[_MARKER.__name__] = _MARKER
         modules.update(self._own)
         self._pending.switch(self._others)
+        self._lazy_mode.switch()
 
     def uninstall(self) -> None:
         """Undo `install`, and keep the user's modules that the host has imported meanwhile."""
@@ -143,6 +145,7 @@ class HostModules:
         self._own = _pop_modules(recent)
         del modules[_MARKER.__name__]
         modules.update(self._others)
+        self._lazy_mode.switch()
         self._pending.switch(self._own)
         self._scanned = _fingerprint()
         if self._hides and len(sys.meta_path) != self._finders:

@@ -11,6 +11,7 @@ from __future__ import annotations
 import ctypes
 from collections.abc import Callable
 from inspect import isbuiltin
+from types import ModuleType
 from typing import Any
 
 from .objects import keep_forever, locate_fields
@@ -60,6 +61,11 @@ def _read_convention(function: Any) -> int:
     return int(definition.flags) & ~_CLASS
 
 
+def _disguise_as_module(function: Callable[..., Any]) -> Any:
+    """Return a callable module.  With any other first argument, a built-in function takes itself for a method, in its name and its pickle."""
+    return type("Replacement", (ModuleType,), {"__call__": staticmethod(function)})(__name__)
+
+
 class Redirection:
     """A patch that makes `function` call `replacement`.  `real` is a copy of the original function."""
 
@@ -75,6 +81,8 @@ class Redirection:
         call = ctypes.cast(getattr(ctypes.pythonapi, _CALLS[definition.flags & ~_CLASS]), ctypes.c_void_p).value
         self._definition = _MethodDef(definition.name, call, definition.flags, definition.doc)
         self.real = _new_function(target.definition, function.__self__, None)
+        if isinstance(function.__self__, ModuleType):
+            replacement = _disguise_as_module(replacement)
         keep_forever(replacement)  # the function object's reference, kept even while unpatched
         self._ours = bytes(_Target(ctypes.addressof(self._definition), id(replacement)))
 

@@ -11,10 +11,24 @@ from functools import cache, lru_cache
 from importlib.machinery import SourceFileLoader
 from typing import Any
 
-__all__ = ["PendingSubmodules", "find_lazy_target", "list_lazy_imports"]
+__all__ = ["LazyMode", "PendingSubmodules", "find_lazy_target", "list_lazy_imports"]
 
 _LAZY = 1
 """The bit of `IMPORT_NAME`'s argument that stands for the keyword `lazy`."""
+
+
+class LazyMode:
+    """The settings of `sys.set_lazy_imports` and its filter, for the side that is not running.  Both sides begin with the same ones."""
+
+    def __init__(self) -> None:
+        self._other = sys.get_lazy_imports(), sys.get_lazy_imports_filter()
+
+    def switch(self) -> None:
+        """Exchange the settings of the two sides."""
+        (mode, selects), self._other = self._other, (sys.get_lazy_imports(), sys.get_lazy_imports_filter())
+        if (mode, selects) != self._other:
+            sys.set_lazy_imports(mode)
+            sys.set_lazy_imports_filter(selects)
 
 
 class PendingSubmodules:

@@ -1,13 +1,15 @@
 """Change the pending exception of a thread, and locate the per-thread data that greenlets share.
 
-greenlet switches stacks, exceptions and context variables.  It does not switch the data of `threading.local` or the async generator hooks,
-which are pointers in `PyThreadState`.  Their offsets are private, so they are found by setting them in a fresh thread.  Only
-words that were seen to hold these objects are ever written.
+greenlet switches stacks, exceptions and context variables.  It does not switch the data of `threading.local`, the async generator hooks
+or the lazy imports in progress, which are pointers in `PyThreadState`.  Their offsets are private, so they are found by setting them in a
+fresh thread.  Only words that were seen to hold these objects are ever written.
 """
 
 from __future__ import annotations
 
+import builtins
 import ctypes
+import gc
 import sys
 import threading
 from typing import Any
@@ -28,17 +30,19 @@ clear_error = ctypes.PYFUNCTYPE(None)(("PyErr_Clear", ctypes.pythonapi))
 
 _WORDS = 48
 """The number of 64-bit words at the start of a thread state that are searched."""
+_MOST_WORDS = 256
+"""The limit of the search for the lazy imports, which are at the end of the state."""
 
 
-def state_words() -> Any:
-    """Return a writable view of the calling OS thread's state."""
-    return memoryview((ctypes.c_uint64 * _WORDS).from_address(_state())).cast("B").cast("Q")
+def state_words(count: int = _WORDS) -> Any:
+    """Return a writable view of the start of the calling OS thread's state."""
+    return memoryview((ctypes.c_uint64 * count).from_address(_state())).cast("B").cast("Q")
 
 
 def find_slots() -> tuple[int, ...]:
     """Return the indices of the words to switch, or an empty tuple if the layout is not as expected.
 
-    There are five: the thread's dictionary, the two hooks, and two for `threading.local`.
+    There are six: the thread's dictionary, the two hooks, two for `threading.local`, and the lazy imports.
     """
     found: list[int] = []
 
@@ -53,7 +57,8 @@ def find_slots() -> tuple[int, ...]:
             local = threading.local()
             local.value = None
             added = [index for index, word in enumerate(words.tolist()) if word and not before[index]]
-            found.extend([*map(before.index, known), *added] if len(added) == 2 else ())
+            lazy = _find_lazy_slot()
+            found.extend([*map(before.index, known), *added, lazy] if len(added) == 2 and lazy is not None else ())
         done.release()
 
     # `threading.Thread` would use `threading.local` before the probe does.
@@ -61,3 +66,19 @@ def find_slots() -> tuple[int, ...]:
     done.acquire()
     sys.modules["_thread"].start_new_thread(probe, ())
     return tuple(found) if done.acquire(timeout=10) else ()
+
+
+def _find_lazy_slot() -> int | None:
+    """Return the index of the word with the lazy imports that the calling thread is resolving.  Call this in a new thread."""
+    holders: list[object] = []
+
+    def note_holders(*_: object) -> object:
+        holders.extend(each for each in gc.get_referrers(namespace["anything"]) if type(each) in (set, list))
+        return sys
+
+    namespace: dict[str, Any] = {"__name__": __name__, "__builtins__": {**vars(builtins), "__import__": note_holders}}
+    exec("lazy import sys as anything\nanything", namespace)  # noqa: S102
+    if len(holders) != 1:
+        return None
+    # One word at a time, so that nothing beyond the state is read.
+    return next((index for index in range(_MOST_WORDS) if state_words(index + 1)[index] == id(holders[0])), None)

@@ -125,6 +125,10 @@ class ErrorLog:
             reason = f"{machine.name} stopped at a call that is not simulated: {message}.  The call is at {where}"
             self._fatal = Verdict(NO_REFUSAL, Status.UNKNOWN, reason)
 
+    def note_unsupported(self, reason: str) -> None:
+        """Leave the run undecided, because the simulator may have treated it wrongly."""
+        self._fatal = self._fatal or Verdict(NO_REFUSAL, Status.UNKNOWN, reason)
+
     def doubt(self, verdict: Verdict) -> Verdict:
         """Make an invalid verdict unknown after a refusal.  The program then ran without a call that works in production."""
         if verdict.status is Status.INVALID and self._fatal is not None:

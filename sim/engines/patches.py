@@ -18,6 +18,7 @@ from abc import ABCMeta
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from functools import cached_property, wraps
+from pkgutil import resolve_name
 from types import BuiltinFunctionType, FunctionType, ModuleType
 from typing import Any, NamedTuple
 
@@ -62,10 +63,23 @@ def for_hosts_with_real(real: Callable[..., Any], simulated: Callable[..., Any])
     return either
 
 
-def _bind_like(real: object, replacement: Any) -> Any:
+class _Unbound(staticmethod):  # type: ignore[type-arg]
+    """A function that does not become a method.  It pickles as the attribute that it replaces."""
+
+    place: str
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return resolve_name, (self.place,)
+
+
+def _bind_like(real: object, replacement: Any, owner: Any, name: str) -> Any:
     """Keep a replacement from becoming a method if the real function does not, as in `class Map: lock_class = threading.Lock`."""
     if isinstance(replacement, FunctionType) and isinstance(real, BuiltinFunctionType | type | staticmethod):
-        return staticmethod(replacement)
+        if not isinstance(owner, ModuleType):
+            return staticmethod(replacement)
+        unbound = _Unbound(replacement)
+        unbound.place = f"{owner.__name__}:{name}"
+        return unbound
     return replacement
 
 
@@ -108,7 +122,7 @@ class Patch:
             real = vars(self.owner).get(self.name)
         else:
             return self.function
-        return _bind_like(real, self.kind(real, self.function))
+        return _bind_like(real, self.kind(real, self.function), self.owner, self.name)
 
 
 def patch_each(owner: Any, kind: Kind, functions: Mapping[str, Any]) -> tuple[Patch, ...]:

@@ -2,7 +2,7 @@
 
 Each module is searched once for globals and class attributes that hold a replaced function or class.  These references get the replacement
 while a world is driven, and the original afterwards.  A module that is first imported during a run starts with the replacements, and gets
-the originals too.
+the originals too.  A name from `lazy from` counts as a reference, because it may be bound at any time.
 
 Cost: one pass over each module, and a few lookups per reference each time that driving starts and stops.
 """
@@ -16,7 +16,7 @@ import time
 from builtins import id  # noqa: A004  # its replacement during runs is several times slower
 from collections.abc import Callable, Iterable, Mapping
 from operator import is_
-from types import ModuleType
+from types import LazyImportType, ModuleType
 from typing import Any
 
 from ..state.holders import attributes_of, globals_of
@@ -205,8 +205,8 @@ def _list_classes(module: str, namespace: Mapping[str, Any]) -> list[type]:
 
 
 def _search(owner: Any, namespace: Mapping[str, Any], wanted: Any) -> None:
-    if type(owner) is dict and wanted.isdisjoint(map(id, namespace.values())):
+    if type(owner) is dict and wanted.isdisjoint(map(id, namespace.values())) and LazyImportType not in map(type, namespace.values()):
         return
     for name, value in list(namespace.items()):
-        if id(_unwrap(value)) in wanted and (id(owner), name) not in _patched:
+        if (id(_unwrap(value)) in wanted or type(value) is LazyImportType) and (id(owner), name) not in _patched:
             _references[id(owner), name] = owner, namespace, name

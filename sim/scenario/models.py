@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import copy
-import inspect
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Protocol, Self, TypeGuard
 
+from ...properties._support.signatures import read_parameters
 from ...properties.history import REVOKE
 from ...properties.verdict import Property, takes_revocations
 from .declaration import Scenario
@@ -71,7 +71,7 @@ def _bind(prop: Any, scenario: Scenario | type[Scenario]) -> Any:
 def _name_key(prop: Any) -> str:
     """Return a plain model's own name for the argument of `revoke`.  The scenario declares none."""
     method = getattr(getattr(prop.specification, "kind", None), REVOKE, None)
-    names = list(inspect.signature(method).parameters) if callable(method) else []
+    names = list(read_parameters(method)) if callable(method) else []
     return names[1] if len(names) > 1 else "key"
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import inspect
 import sys
 from collections.abc import Callable, Mapping, MutableMapping
 from enum import StrEnum
@@ -11,6 +10,7 @@ from typing import Any
 
 import msgspec
 
+from ...properties._support.signatures import read_parameters, read_types
 from ...properties.values.snapshots import take_template
 from ..base.frames import defined_at
 from ..base.outcomes import Failed, Unknown
@@ -133,7 +133,7 @@ def _pop_keyword(method: Callable[..., Any], keywords: dict[str, object], name: 
     """
     if name not in keywords:
         return None
-    parameter = inspect.signature(method).parameters.get(name)
+    parameter = read_parameters(method).get(name)
     if parameter is not None and (parameter.default is parameter.empty or not isinstance(keywords[name], kind)):
         return None
     return keywords.pop(name)
@@ -173,7 +173,7 @@ def _pop_raises(method: Callable[..., Any], keywords: dict[str, object]) -> tupl
 
 def _add_undrawn(method: Callable[..., Any], sources: dict[str, object]) -> dict[str, object]:
     """Return the sources with `UNDRAWN` for each required argument without one.  They then have the order of the parameters."""
-    parameters = list(inspect.signature(method).parameters.values())[2:]
+    parameters = list(read_parameters(method).values())[2:]
     required = [each.name for each in parameters if each.default is each.empty and each.kind not in (each.VAR_POSITIONAL, each.VAR_KEYWORD)]
     if sources.keys() >= set(required):
         return sources
@@ -202,7 +202,7 @@ def collect_operations(scenario: type, root: type) -> dict[str, OperationSpec]:
                 timeout, weight, final, arguments, declared = mark
                 types = getattr(member, "__killpoint_types__", None)
                 if types is None:  # cached, because every run calls this method
-                    types = {n: t for n, t in inspect.get_annotations(member, eval_str=True).items() if n in arguments}
+                    types = read_types(member, arguments)
                     member.__killpoint_types__ = types
                 # A subclass may override the method and inherit its `@operation` arguments.
                 found[name] = OperationSpec(name, getattr(scenario, name), arguments, timeout, weight, final, types, *declared)

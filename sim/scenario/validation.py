@@ -17,6 +17,7 @@ from math import prod
 from types import FunctionType, NoneType
 from weakref import WeakSet
 
+from ...properties._support.signatures import read_parameters
 from ...properties.verdict import Property
 from ..base.doubts import check_waiver
 from ..fault import FaultMix
@@ -354,7 +355,7 @@ def _check_operation(name: str, function: Callable[..., object], arguments: tupl
     if not callable(function):
         yield f"a subclass replaces the operation {name} with {function!r}: override it with a method, or remove it with None"
         return
-    parameters = list(inspect.signature(function).parameters.values())[2:]
+    parameters = list(read_parameters(function).values())[2:]
     takes = {parameter.name for parameter in parameters}
     needs = {parameter.name for parameter in parameters if parameter.default is parameter.empty}
     missing, unknown = sorted(needs - set(arguments)), sorted(set(arguments) - takes)

@@ -26,6 +26,7 @@ from ..recording.monitoring import (
     verdict_after_stop,
 )
 from ..world import World
+from .adapted_packages import check_private_names
 from .recovery_phase import RecoveryPhase
 
 __all__ = ["collect_verdicts"]
@@ -53,6 +54,7 @@ def collect_verdicts(
         cut_short: Whether the run was stopped before its end.
     """
     log = world.event_log
+    check_private_names(world)
     if log.inconclusive is not None and log.verdict is None:
         latest = map(verdict_after_stop, properties, log.monitors, strict=False)
         proved = [verdict for verdict in latest if verdict.status is Status.INVALID]

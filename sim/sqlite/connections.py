@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
 __all__ = ["connect"]
 
-_POSITIONAL = ("database", "timeout", "detect_types", "isolation_level", "check_same_thread", "factory", "cached_statements", "uri")
+_POSITIONAL = ("database",)
 _WRITING = frozenset(("execute", "executemany", "executescript", "commit", "__exit__", "backup", "blobopen"))
 """The methods that can start a journal or evaluate `random()`."""
 

@@ -62,7 +62,7 @@ class GreenletCarrier:
 
     def __init__(self, body: Callable[[], None]) -> None:
         self._first = self._current = self.greenlet.greenlet(body)
-        self._words = state_words()
+        self._words = state_words(max(self.slots) + 1)
         self._saved = [0] * len(self.slots)
         self._loop: asyncio.AbstractEventLoop | None = None
         self._task: object = None
@@ -77,10 +77,10 @@ class GreenletCarrier:
         if outer is not None:
             outer_task = _swap_task(outer, None)
             _set_loop(None)
-        a, b, c, d, e = slots
+        a, b, c, d, e, f = slots
         # The exchanges contain no call and no loop, so neither Ctrl-C nor the watchdog can interrupt them.
         words[a], words[b], words[c], saved[0], saved[1], saved[2] = saved[0], saved[1], saved[2], words[a], words[b], words[c]
-        words[d], words[e], saved[3], saved[4] = saved[3], saved[4], words[d], words[e]
+        words[d], words[e], words[f], saved[3], saved[4], saved[5] = saved[3], saved[4], saved[5], words[d], words[e], words[f]
         try:
             if self._loop is not None:
                 _set_loop(self._loop)
@@ -95,7 +95,7 @@ class GreenletCarrier:
                 _set_loop(None)
         finally:
             words[a], words[b], words[c], saved[0], saved[1], saved[2] = saved[0], saved[1], saved[2], words[a], words[b], words[c]
-            words[d], words[e], saved[3], saved[4] = saved[3], saved[4], words[d], words[e]
+            words[d], words[e], words[f], saved[3], saved[4], saved[5] = saved[3], saved[4], saved[5], words[d], words[e], words[f]
             if outer is not None or _get_loop() is not None:
                 _set_loop(outer)
                 if outer is not None:
@@ -107,6 +107,10 @@ class GreenletCarrier:
             while saved:
                 if word := saved.pop():
                     release(word)
+
+    def find_task(self, loop: asyncio.AbstractEventLoop) -> object:
+        """Return the task that the suspended thread was running in this loop, or None."""
+        return self._task if self._loop is loop else None
 
     def _find_coverage(self) -> ThreadCoverage | None:
         """Return the thread's own tracer if coverage is measuring the world."""

@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, cast
 
 import msgspec
 
+from ...properties._support.signatures import read_parameters
 from ...properties.history import Event, Observe
 from ...properties.judged import Judged
 from ...properties.verdict import Monitor, Property, Status, Verdict
@@ -193,7 +194,7 @@ def _make_script_class(path: str, source: str, functions: tuple[str, str]) -> ty
         if host.incarnation > 1 and scenario.printed is None:
             scenario.printed = tuple(line.text for line in host.world.event_log.logs if line.level == "print")
         function = begin(host, functions[0] if host.incarnation == 1 else functions[1])
-        if host.incarnation > 1 and inspect.signature(function).parameters:
+        if host.incarnation > 1 and read_parameters(function):
             arguments.append(list(scenario.printed or ()))
         try:
             result = function(*arguments)

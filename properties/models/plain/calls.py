@@ -15,6 +15,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from ..._support.signatures import read_parameters
 from ...history import FAIL, Complete, Operation, Value, render
 from ...specification import SpecificationError, UnknownFunctionError
 from ...values.snapshots import FrozenList
@@ -106,7 +107,7 @@ class Methods:
         where = f"{self._name}.{function}{locate(method)}"
         if inspect.iscoroutinefunction(method) or inspect.isasyncgenfunction(method):
             raise SpecificationError(f"{where} is an `async def`, but a model never waits: write `def`")
-        listed = inspect.signature(method).parameters.values()
+        listed = read_parameters(method).values()
         named = [each for each in listed if each.kind in (each.POSITIONAL_OR_KEYWORD, each.KEYWORD_ONLY)]
         if any(each.kind in (each.POSITIONAL_ONLY, each.VAR_POSITIONAL) for each in listed):
             raise SpecificationError(f"{where} gets its arguments by name, so it can have neither / nor *args")

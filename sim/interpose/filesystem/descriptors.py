@@ -162,6 +162,8 @@ def _preadv(file: OpenFile, buffers: Iterable[Any], offset: int, _flags: int = 0
     done = 0
     for buffer in check_buffers(buffers):
         view = memoryview(buffer).cast("B")
+        if view.readonly:
+            raise TypeError(f"the buffer must be a read-write bytes-like object, not {type(buffer).__name__}")
         data = file.read(len(view)) if offset == -1 else file.read_at(len(view), offset + done)
         view[: len(data)] = data
         done += len(data)

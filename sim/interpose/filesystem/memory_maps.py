@@ -65,7 +65,9 @@ def map_file(
         fail(errno.EACCES)
     file.files.at_once("read", file.path, offset=offset)
     file.files.disk._note_read(file.node)
-    return HostMap(file, file.node, length or file.size - offset, offset, shared=shared, writable=writable)
+    mapped = HostMap(file, file.node, length or file.size - offset, offset, shared=shared, writable=writable)
+    mapped.is_tracking = bool(options.get("trackfd", True))
+    return mapped
 
 
 def _storing(name: str) -> Callable[..., Any]:
@@ -91,6 +93,8 @@ class HostMap(mmap.mmap):
     _mapping: Mapping
     _shared: bool
     _descriptor: int | None = None
+
+    is_tracking = True
 
     def __new__(cls, file: OpenFile, inode: Inode, length: int, offset: int, *, shared: bool, writable: bool) -> Self:
         """Map `length` bytes of a file from `offset` on."""
@@ -132,6 +136,8 @@ class HostMap(mmap.mmap):
 
         def resize(self, newsize: int) -> None:
             """Change the length of the map and of the file."""
+            if not self.is_tracking:
+                raise ValueError("mmap can't resize with trackfd=False.")
             if not (self._shared and self._mapping.writable):
                 raise TypeError("mmap can't resize a readonly or copy-on-write memory map.")
             if newsize < 0:

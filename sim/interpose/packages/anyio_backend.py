@@ -8,8 +8,20 @@ from typing import Any
 from ...engines.cancellations import find_anyio_handle
 from ...threaded.context import here
 from ..threaded.jobs import slow_job
+from .private_names import PrivateNames
 
-__all__ = ["find_anyio_idle_waits", "is_protected_by_anyio", "slow_anyio_worker"]
+__all__ = ["PRIVATE_NAMES", "find_anyio_idle_waits", "is_protected_by_anyio", "slow_anyio_worker"]
+
+PRIVATE_NAMES = (
+    PrivateNames("anyio", "4.17.0", "anyio._backends._asyncio", ("WorkerThread.queue",)),
+    PrivateNames(
+        "anyio",
+        "4.17.0",
+        "anyio._backends._asyncio",
+        ("_task_states", "CancelScope._host_task", "CancelScope._parent_scope", "TaskHandle._run_coro", "TaskHandle._finished_event"),
+        are_for_cancellations=True,
+    ),
+)
 
 
 class _AnyioQueue(Queue[Any]):

@@ -18,12 +18,13 @@ from cryptography.hazmat.bindings import _rust
 from ...engines.patches import Patch, Real, Toggle, for_hosts_with_real
 from ..native import in_place
 from . import seeded_keys
+from .private_names import PrivateNames
 from .seeded_keys import OPENSSL
 
 if TYPE_CHECKING:
     from ...machine import Machine
 
-__all__ = ["PATCHES"]
+__all__ = ["PATCHES", "PRIVATE_NAMES"]
 
 _FROM_BYTES = (
     ("ed25519", "generate_key", "from_private_bytes", 32),
@@ -34,6 +35,17 @@ _FROM_BYTES = (
     *(("mlkem", f"generate_mlkem{level}_key", f"from_mlkem{level}_seed_bytes", 64) for level in (768, 1024)),
 )
 """The module, the function that generates a key, the function that loads one, and the number of bytes.  Older versions lack some."""
+
+_NAMES = [f"openssl.{name}.{function}" for name, *functions, _ in _FROM_BYTES for function in functions]
+_NAMES += [f"openssl.{name}.generate_private_key" for name in ("ec", "rsa", "dsa.DSAParameters", "dh.DHParameters")]
+_NAMES += [
+    "openssl.dsa.generate_parameters",
+    "openssl.ec.ECPrivateKey.sign",
+    "openssl.aead.AESGCM.generate_key",
+    "fernet.Fernet.generate_key",
+]
+_NAMES += ["cobblestone.Cobblestone128Encryptor.generate_key"]
+PRIVATE_NAMES = (PrivateNames("cryptography", "51.0.1", _rust.__name__, tuple(_NAMES)),)
 
 
 def _derive(derive: Callable[..., Any], machine: Machine, real: Real, /, *args: Any, **kwargs: Any) -> Any:
@@ -68,11 +80,11 @@ def _list_patches() -> Iterator[Patch | Toggle]:
     yield Patch(OPENSSL.dh.DHParameters, "generate_private_key", partial(_generate, seeded_keys.derive_dh), for_hosts_with_real)
     # A signature does not use its draw, but the later draws of saved schedules depend on it.
     yield Patch(OPENSSL.ec.ECPrivateKey, "sign", partial(_derive, seeded_keys.sign_ecdsa), for_hosts_with_real)
-    for cipher in vars(OPENSSL.aead).values():
+    for cipher in (*vars(OPENSSL.aead).values(), *vars(getattr(_rust, "cobblestone", OPENSSL)).values()):
         if hasattr(cipher, "generate_key"):
             yield Patch(cipher, "generate_key", partial(_generate, seeded_keys.derive_symmetric), _for_static_method)
     if fernet := getattr(_rust, "fernet", None):  # in older versions it is Python code that calls `os.urandom`
         yield Patch(fernet.Fernet, "generate_key", partial(_generate, seeded_keys.derive_fernet), _for_static_method)
 
 
-PATCHES = tuple(_list_patches())
+PATCHES = () if PRIVATE_NAMES[0].describe_missing() else tuple(_list_patches())  # no run is then decided

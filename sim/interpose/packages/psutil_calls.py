@@ -12,8 +12,12 @@ from typing import Any
 from ...engines.patches import Toggle
 from ...engines.refused_calls import note_refusal
 from .. import current as running
+from .private_names import PrivateNames
 
-__all__ = ["PATCHES", "adapt_psutil"]
+__all__ = ["PATCHES", "PRIVATE_NAMES", "adapt_psutil"]
+
+_OF_PROCESSES = tuple(f"proc_{name}_{verb}" for name in ("ioprio", "cpu_affinity") for verb in ("get", "set"))
+PRIVATE_NAMES = (PrivateNames("psutil", "7.2.2", "psutil._psutil_linux", ("proc_priority_get", "proc_priority_set", *_OF_PROCESSES)),)
 
 _MODULES = ("psutil._psutil_linux", "psutil._psutil_osx", "psutil._psutil_posix")
 

@@ -13,8 +13,11 @@ from typing import Any
 
 from ...engines.patches import Toggle
 from .. import current as running
+from .private_names import PrivateNames
 
-__all__ = ["PATCHES", "adapt_waitress"]
+__all__ = ["PATCHES", "PRIVATE_NAMES", "adapt_waitress"]
+
+PRIVATE_NAMES = (PrivateNames("waitress", "3.1.1", "waitress.server", ("BaseWSGIServer._uses_select",)),)
 
 
 def _uses_real_select(real: Callable[[Any], bool], server: Any) -> bool:

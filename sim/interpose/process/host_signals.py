@@ -220,7 +220,7 @@ def _setitimer(machine: Machine, which: int, seconds: float, interval: float = 0
     before = _getitimer(machine, which)
     _signals_of(machine).timers.pop(which, None)
     if seconds:
-        _start_timer(machine, which, seconds, interval)
+        _start_timer(machine, which, float(seconds), float(interval))
     return before
 
 
@@ -285,7 +285,7 @@ def _accept(machine: Machine, thread: SimThread, numbers: Iterable[int], seconds
         del signals.pending[received[0]]
     waits.append(wait := (thread, accepted, received))
     try:
-        thread.wait_for(lambda: received, seconds)
+        thread.wait_for(lambda: received, None if seconds is None else float(seconds))
     finally:
         waits.remove(wait)
     return received[0] if received else None

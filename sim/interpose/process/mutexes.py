@@ -187,9 +187,15 @@ class _LockMeta(type):
     def __instancecheck__(cls, instance: object) -> bool:
         return isinstance(instance, LockType | HostLock)
 
+    def __subclasscheck__(cls, kind: type) -> bool:
+        return kind is cls or issubclass(kind, LockType | HostLock)
+
 
 class LockClass(metaclass=_LockMeta):
-    """The replacement for `threading.Lock`, which is a class that `isinstance` and `|` accept."""
+    """The replacement for `threading.Lock`, which is a class that `isinstance` and `|` accept.  Its methods serve as the spec of a mock."""
+
+    acquire, release, locked = LockType.acquire, LockType.release, LockType.locked
+    __enter__, __exit__ = LockType.__enter__, LockType.__exit__
 
 
 PATCHES = (

@@ -13,9 +13,11 @@ from functools import partial
 from itertools import count
 from typing import Any
 
-from ...engines.patches import Toggle
+from ...engines.patches import Patch, Toggle, patch_each
 from ...engines.unawaited import excuse_held_coroutines
-from ...threaded.context import here
+from ...threaded.carriers import GreenletCarrier
+from ...threaded.context import for_threads, here
+from ...threaded.thread import SimThread
 from ..current import machine_of
 from ..process.lifetimes import Life, note_task_end
 from .asyncio_delays import adjust_next_poll, describe_timer
@@ -23,7 +25,7 @@ from .asyncio_handlers import note_new_task, run_iteration_and_cancel
 from .asyncio_iterations import has_plain_handles, run_iteration, run_stock_iteration
 from .threading_api import hash_by_age
 
-__all__ = ["Future", "Task", "TimerHandle", "create_future", "patch_eager_tasks", "run_once"]
+__all__ = ["Future", "Task", "TimerHandle", "create_future", "patch_tasks", "run_once"]
 
 
 class _WatchedMethod:
@@ -71,11 +73,26 @@ class Task(asyncio.Task[Any]):
         return super().cancel(msg)
 
 
-def patch_eager_tasks() -> list[Toggle]:
-    """Return a patch that makes `asyncio.eager_task_factory` create a `Task`.  The factory keeps the C class in its closure."""
+def patch_tasks() -> list[Patch | Toggle]:
+    """Return the patches that make the eager factories create a `Task`, and that let other threads see the current one."""
     cells = asyncio.eager_task_factory.__closure__ or ()
     setters = [partial(setattr, cell, "cell_contents") for cell in cells if cell.cell_contents is asyncio.Task]
-    return [Toggle(partial(assign, Task), partial(assign, asyncio.Task)) for assign in setters]
+    toggles = [Toggle(partial(assign, Task), partial(assign, asyncio.Task)) for assign in setters]
+    functions = {"create_eager_task_factory": _create_eager_factory, "current_task": _find_current_task}
+    return [*toggles, *patch_each(asyncio, for_threads, functions)]
+
+
+def _create_eager_factory(_thread: SimThread, custom_task_constructor: Any) -> Any:
+    return asyncio.tasks.create_eager_task_factory(Task if custom_task_constructor is Task.__base__ else custom_task_constructor)
+
+
+def _find_current_task(thread: SimThread, loop: asyncio.AbstractEventLoop | None = None) -> Any:
+    """Simulate `asyncio.current_task`.  The task of a suspended greenlet is not in the interpreter's state."""
+    task = asyncio.tasks.current_task(loop)
+    if task is not None or loop is None:
+        return task
+    carriers = (each.carrier for each in thread.engine.threads if each is not thread)
+    return next(filter(None, (each.find_task(loop) for each in carriers if isinstance(each, GreenletCarrier))), None)
 
 
 class Future(asyncio.Future[Any]):

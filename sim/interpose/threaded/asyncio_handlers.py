@@ -29,8 +29,16 @@ from ...engines.cancellations import (
 )
 from ...engines.engine import EngineHost
 from ..packages.anyio_backend import is_protected_by_anyio
+from ..packages.private_names import PrivateNames
 
-__all__ = ["note_new_task", "run_iteration_and_cancel"]
+__all__ = ["PRIVATE_NAMES", "note_new_task", "run_iteration_and_cancel"]
+
+_CYCLE = ("RequestResponseCycle.run_asgi", "RequestResponseCycle.response_complete", "RequestResponseCycle.transport")
+PRIVATE_NAMES = (
+    PrivateNames("aiohttp", "3.14.5", "aiohttp.web_protocol", ("RequestHandler._handle_request",), are_for_cancellations=True),
+    PrivateNames("uvicorn", "0.59.1", "uvicorn.protocols.http.h11_impl", _CYCLE, are_for_cancellations=True),
+    PrivateNames("uvicorn", "0.59.1", "uvicorn.protocols.http.httptools_impl", _CYCLE, are_for_cancellations=True),
+)
 
 _AWAITING = ("shield.", "gather.", "_wait.", "_release_waiter", "_AsCompletedIterator.", "as_completed.")
 """The beginnings of the names of the callbacks through which asyncio's functions await a task."""

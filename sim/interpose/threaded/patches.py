@@ -63,7 +63,7 @@ PATCHES: tuple[Patch | Toggle, ...] = (
     Patch(asyncio.events, "TimerHandle", asyncio_api.TimerHandle),
     Patch(asyncio.CancelledError, "__init__", asyncio_delays.CancellationInit()),
     Patch(asyncio.tasks, "Task", asyncio_api.Task),
-    *asyncio_api.patch_eager_tasks(),
+    *asyncio_api.patch_tasks(),
     Patch(vars(asyncio.tasks)["_GatheringFuture"], "__hash__", threading_api.hash_by_age),
     Patch(concurrent.futures.Future, "__hash__", threading_api.hash_by_age),
 )

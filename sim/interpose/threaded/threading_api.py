@@ -93,6 +93,7 @@ def _find_idle_waits(public: Any) -> Container[object] | None:
 
 
 _real_get_ident = _thread.get_ident
+_real_repr = threading.Thread.__repr__
 
 
 def _get_ident(thread: SimThread) -> int:
@@ -136,6 +137,15 @@ def _is_alive(thread: SimThread, public: Any) -> bool:
     # A thread of an earlier incarnation can be reached through module globals.
     other: SimThread | None = getattr(public, "_simulated", None)
     return other is not None and not other.done and other.engine is thread.engine
+
+
+def _describe(thread: SimThread, public: Any) -> str:
+    """Simulate `Thread.__repr__`, which asks the operating system whether the thread has ended."""
+    text: str = _real_repr(public)
+    if not hasattr(public, "_simulated") or _is_alive(thread, public):
+        return text
+    name, _, rest = text.rpartition(", started")
+    return f"{name}, stopped{rest}"
 
 
 def _check_alive(thread: SimThread, public: Any) -> bool:
@@ -189,6 +199,8 @@ PATCHES = (
     *patch_each(_thread, for_threads, {"start_new_thread": _start_raw, "get_ident": _get_ident}),
     *patch_each(os, for_threads, {"sched_yield": lambda thread: thread.sleep(0)}),
     Patch(threading.Thread, "start", _start, for_threads),
+    Patch(threading.Thread, "_set_os_name", lambda _thread, _public: None, for_threads),
+    Patch(threading.Thread, "__repr__", _describe, for_threads),
     Patch(threading.Thread, "join", _join, for_threads),
     Patch(threading.Thread, "is_alive", _check_alive, for_threads),
     Patch(ThreadPoolExecutor, "__init__", _create_pool, for_threads),
