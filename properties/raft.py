@@ -122,9 +122,10 @@ class _RaftMonitor:
         raise NotImplementedError
 
     def invalid_verdict(self, kind: str, reason: str, lines: tuple[str, ...], *events: Observe) -> Verdict:
-        hosts = tuple(dict.fromkeys(event.host for event in events))
-        indices = tuple(event.index for event in events)
-        evidence = Evidence(kind, link_events(lines, indices), events=indices, hosts=hosts)
+        """Return a verdict whose first lines are about the `events`.  The latest event is the decisive one."""
+        cited = sorted({event.index: event.host for event in events}.items())
+        lines = link_events(lines, [event.index for event in events[:2]])
+        evidence = Evidence(kind, lines, events=tuple(index for index, _ in cited), hosts=tuple(dict.fromkeys(host for _, host in cited)))
         return Verdict(self.name, Status.INVALID, reason, evidence)
 
 
@@ -338,8 +339,7 @@ class _LeaderCompletenessMonitor(_RaftMonitor):
         )
         lacked = f"{leader.event.host} led term {leader.term} without the log up to index {index}"
         reason = f"{lacked}, which {commit.event.host} took for committed in term {commit.term}"
-        first = leader.event if last is commit.event else commit.event
-        return self.invalid_verdict("leader-lacks-committed", reason, lines, first, last)
+        return self.invalid_verdict("leader-lacks-committed", reason, lines, commit.event, leader.event, last)
 
     def count_judged(self) -> Judged:
         observed = (self._need_observation("term"), self._need_observation("log", "snapshot"), self._need_observation("commit"))

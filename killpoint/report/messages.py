@@ -19,7 +19,7 @@ unless a client has sent it.
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from operator import ne
 from statistics import median
 
@@ -29,12 +29,13 @@ from ..properties.history import Value
 from ..properties.values.kinds import get_class
 from ..sim.noise import LATENCY
 from ..sim.recording.trace import ServerSegment, TraceEvent
+from ..sim.schedule import MessageNoise, Override
 from .formatting import NAMELESS, clean, duration, message_name, value_text
 from .hosts import TERMS
 from .payloads import Payload
 from .segments import is_bare, read_messages, segment_of
 
-__all__ = ["Arrow", "arrows", "message_types"]
+__all__ = ["Arrow", "arrows", "find_overridden_sends", "message_types"]
 
 _TIMESTAMPS = frozenset({"at", "now", "sent", "sent_at", "time", "timestamp", "ts"})
 """Names of integer fields that differ in every heartbeat."""
@@ -236,6 +237,16 @@ def _repeats(before: Value, body: Value) -> bool:
         return False
     changed = [(name, old, new) for name, old, new in pairs if old != new]
     return len(changed) == 1 and changed[0][0] not in TERMS and type(changed[0][1]) is type(changed[0][2]) is int
+
+
+def find_overridden_sends(overrides: Iterable[Override], events: Sequence[TraceEvent]) -> dict[Override, int]:
+    """Return the index of the send that each override of a message names."""
+    wanted = {(each.sender, each.to, each.time, each.ordinal): each for each in overrides if isinstance(each, MessageNoise)}
+    sends: defaultdict[tuple[str, str, float], list[int]] = defaultdict(list)
+    for event in events:
+        if wanted and event.kind == "send":
+            sends[str(event.host), str(event.detail["to"]), event.time].append(event.index)
+    return {each: sends[key[:3]][each.ordinal] for key, each in wanted.items() if each.ordinal < len(sends[key[:3]])}
 
 
 def message_types(flights: Sequence[Arrow]) -> list[tuple[str, int]]:

@@ -7,12 +7,12 @@ Some check the nodes' observations during the run.  Others check the inventory t
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import ClassVar, NamedTuple
+from typing import ClassVar, NamedTuple, cast
 
 from ...properties.history import Complete, Event, Incident, Invoke, Observe, Outcome, Value
 from ...properties.invariants.selectors import exemption_reason
 from ...properties.judged import Judged
-from ...properties.verdict import Evidence, Status, Verdict, flatten_items
+from ...properties.verdict import Evidence, Status, Verdict, flatten_items, link_events, type_line
 
 __all__ = [
     "CORRUPTING",
@@ -49,7 +49,8 @@ class RevocationHolds:
 @dataclass
 class _RevocationMonitor:
     name: str
-    revoked: dict[str, int] = field(default_factory=dict)
+    revoked: dict[str, tuple[int, int]] = field(default_factory=dict)
+    """The (index, event) of the first revocation, by key."""
     highest: dict[str, tuple[int, str, str, int]] = field(default_factory=dict)
     """The (index, request, host, event) of the highest accepted entry, by key."""
 
@@ -68,12 +69,12 @@ class _RevocationMonitor:
         revoked = event.values.get("revoked")
         if isinstance(revoked, tuple):
             issuer, index = revoked
-            self.revoked.setdefault(issuer, index)
+            self.revoked.setdefault(issuer, (index, event.index))
             return self._check_key(issuer)
         return None
 
     def _check_key(self, issuer: str) -> Verdict | None:
-        cut = self.revoked.get(issuer)
+        cut, revocation = self.revoked.get(issuer, (None, 0))
         index, request, host, event = self.highest.get(issuer, (0, "", "", 0))
         if cut is None or index <= cut:
             return None
@@ -82,12 +83,9 @@ class _RevocationMonitor:
             f"index {cut}   the key of {issuer} is revoked",
             f"index {index}   {host} accepts document {request}, signed with that key",
         )
-        return Verdict(
-            self.name,
-            Status.INVALID,
-            reason,
-            Evidence("accepted-after-revocation", lines, (), (event,), (host,), items=flatten_items([request])),
-        )
+        events = revocation, event
+        evidence = Evidence("accepted-after-revocation", link_events(lines, events), (), events, (host,), items=flatten_items([request]))
+        return Verdict(self.name, Status.INVALID, reason, evidence)
 
     def finish(self) -> Verdict:
         """Return a valid verdict, since nothing was accepted after a revocation."""
@@ -143,10 +141,13 @@ class _AcknowledgedRevocationsMonitor:
                 key, index = revocation
                 reason = f"{event.host} was told that the key {key} is revoked at log index {index}, but no node logged that revocation"
                 lines = [f"{event.time:.3f} s   {event.host} is told of the revocation"]
+                events = [event.index]
                 for other, node in self.logged.items():
                     if isinstance(other, tuple) and other[0] == key:
                         lines.append(f"{node.time:.3f} s   {node.host} has it at log index {other[1]}")
-                return Verdict(self.name, Status.INVALID, reason, Evidence("revocation-lost", (*lines,), (), (event.index,), (event.host,)))
+                        events.append(node.index)
+                evidence = Evidence("revocation-lost", link_events(lines, events), (), (*events[1:], event.index), (event.host,))
+                return Verdict(self.name, Status.INVALID, reason, evidence)
         if not self.reported:
             return Verdict(self.name, Status.VALID, "no revocation was acknowledged")
         return Verdict(self.name, Status.VALID, f"{len(self.reported)} revocations were acknowledged, and all are in the log")
@@ -208,9 +209,10 @@ class _IndexMonitor:
         answer, (index, accepted) = self.reported.get(request), self.first.get(("request", request), (None, None))
         if answer is None or accepted is None or answer.result == index:
             return None
+        told = f"{answer.time:.3f} s   {answer.process} is told that request {request} is at index {answer.result}"
         lines = [
-            f"{accepted.time:.3f} s   {accepted.host} accepts request {request} at log index {index}",
-            f"{answer.time:.3f} s   {answer.process} is told that request {request} is at index {answer.result}",
+            type_line(f"{accepted.time:.3f} s   {accepted.host} accepts request {request} at log index {index}", event=accepted.index),
+            type_line(told, operation=answer.operation),
         ]
         if answer.index < accepted.index:
             lines.reverse()
@@ -233,7 +235,8 @@ class _IndexMonitor:
             f"{earlier.time:.3f} s   {earlier.host} accepts {named} at log index {known}",
             f"{event.time:.3f} s   {event.host} accepts {named} at log index {index}",
         )
-        evidence = Evidence("two-places", lines, (), (earlier.index, event.index), tuple(dict.fromkeys((earlier.host, event.host))))
+        events = earlier.index, event.index
+        evidence = Evidence("two-places", link_events(lines, events), (), events, tuple(dict.fromkeys((earlier.host, event.host))))
         other = "another" if earlier.host == event.host else f"{event.host} one"  # two hosts' logs may have diverged
         reason = f"{earlier.host} accepted {named} at log index {known}, and {other} at {index}"
         return Verdict(self.name, Status.INVALID, reason, evidence)
@@ -351,7 +354,7 @@ class _AnchoredMonitor:
             return Verdict(self.name, Status.VALID, f"all {len(self.issued)} documents have their leaf")
         digest, event = next(iter(missing.items()))
         reason = f"{len(missing)} of {len(self.issued)} issued documents have no leaf in the transparency log, such as {digest[:8]}"
-        lines = (f"{event.time:.3f} s   {event.host} accepts document {digest[:8]}",)
+        lines = (type_line(f"{event.time:.3f} s   {event.host} accepts document {digest[:8]}", event=event.index),)
         return Verdict(
             self.name, Status.INVALID, reason, Evidence("not-anchored", lines, (), (event.index,), (event.host, self.log), items=(digest,))
         )
@@ -405,7 +408,7 @@ class _ModeMonitor:
             mode = event.values["mode"]
             if mode in TEMPORARY_MODES:
                 reason = f"{host} has been in the mode {mode} since {event.time:.3f} s, though all faults have ended"
-                lines = (f"{event.time:.3f} s   {host} reports its mode: {mode}",)
+                lines = (type_line(f"{event.time:.3f} s   {host} reports its mode: {mode}", event=event.index),)
                 return Verdict(self.name, Status.INVALID, reason, Evidence("mode", lines, (), (event.index,), (host,)))
         others = {host: event.values["mode"] for host, event in self.reported.items() if event.values["mode"] != "normal"}
         lasting = "; ".join(f"{host} is in the mode {mode}, which lasts until it is repaired" for host, mode in others.items())
@@ -517,10 +520,11 @@ class _InventoryMonitor:
 
 @dataclass
 class _StoredMonitor(_InventoryMonitor):
-    absent: dict[str, tuple[Value, ...]] = field(default_factory=dict)
+    absent: dict[str, Observe] = field(default_factory=dict)
+    """Each node's latest report of the documents that it lacks."""
     nodes: dict[str, None] = field(default_factory=dict)
-    accepted: dict[Value, tuple[Value, str]] = field(default_factory=dict)
-    """The log index of each digest and the first node that accepted it."""
+    accepted: dict[Value, tuple[Value, Observe]] = field(default_factory=dict)
+    """The log index of each digest and its first acceptance."""
 
     valid_reason = "a majority of the nodes stores each logged document"
     kinds = (Observe, Invoke, Complete)
@@ -532,26 +536,30 @@ class _StoredMonitor(_InventoryMonitor):
                 self.nodes[event.host] = None
             accepted = event.values.get("accepted")
             if isinstance(accepted, tuple):
-                self.accepted.setdefault(accepted[3], (accepted[0], event.host))
+                self.accepted.setdefault(accepted[3], (accepted[0], event))
             absent = event.values.get("absent")
             return self._check_absent(event, absent) if isinstance(absent, tuple) else None
         return super().feed(event)
 
     def _check_absent(self, event: Observe, absent: tuple[Value, ...]) -> Verdict | None:
-        self.absent[event.host] = absent
+        self.absent[event.host] = event
         for digest in absent:
-            without = tuple(host for host, digests in self.absent.items() if digest in digests)
+            reports = [report for report in self.absent.values() if digest in cast("tuple[Value, ...]", report.values["absent"])]
+            without = tuple(report.host for report in reports)
             if 2 * len(without) > len(self.nodes):
                 # A damaged copy is reported as absent even if its document was never logged.
-                index, host = self.accepted.get(digest, (None, ""))
-                logged = "" if index is None else f", which {host} accepted at log index {index}"
+                logged, events = "", sorted(report.index for report in reports)
+                if digest in self.accepted:
+                    index, accepted = self.accepted[digest]
+                    logged = f", which {accepted.host} accepted at log index {index}"
+                    events.insert(0, accepted.index)
                 reason = f"{len(without)} of {len(self.nodes)} nodes lack document {str(digest)[:8]}{logged}: {', '.join(without)}"
-                lines = (f"{event.time:.3f} s   {event.host} reports that it lacks the document",)
+                lines = (type_line(f"{event.time:.3f} s   {event.host} reports that it lacks the document", event=event.index),)
                 return Verdict(
                     self.name,
                     Status.INVALID,
                     reason,
-                    Evidence("log-without-document", lines, (), (event.index,), without, items=flatten_items([digest])),
+                    Evidence("log-without-document", lines, (), tuple(events), without, items=flatten_items([digest])),
                 )
         return None
 

@@ -35,7 +35,7 @@ from ...properties.judged import Judged
 from ...properties.linearizability.checker import Linearizable
 from ...properties.models.revealing import RevealingOperations
 from ...properties.models.versioned_register import VersionedRegister
-from ...properties.verdict import Evidence, Monitor, Status, Verdict, flatten_items, type_line
+from ...properties.verdict import Evidence, Monitor, Status, Verdict, flatten_items, link_events, type_line
 
 __all__ = [
     "DAMAGING",
@@ -292,7 +292,7 @@ class _IdleMonitor(_UndamagedDiskMonitor):
         else:
             before = f"it had committed {had.committed} when it died, with {had.pending} more under way, and came back with {now}"
         reason = f"{event.host} {what}: {before}"
-        line = f"{event.time:.3f} s   {event.host} has recovered, with commit_ts {now}"
+        line = type_line(f"{event.time:.3f} s   {event.host} has recovered, with commit_ts {now}", event=event.index)
         evidence = Evidence(kind, (line,), (), (event.index,) if had is None else (had.event, event.index), (event.host,))
         return Verdict(self.name, Status.INVALID, reason, evidence)
 
@@ -331,26 +331,27 @@ class _DamageMonitor(_OperationMonitor):
 
     def __init__(self, name: str) -> None:
         super().__init__(name)
-        self.strikes: list[tuple[str, float]] = []
-        """The kind and the time of each damaging fault."""
+        self.strikes: list[tuple[str, float, int]] = []
+        """The kind, the time and the event of each damaging fault."""
         self.had: dict[str, tuple[int, int, int]] = {}
         """For each host: the `commit_ts` before the last commit, the current `commit_ts`, and the index of the event that reported it."""
 
     def feed(self, event: Event) -> Verdict | None:
         if isinstance(event, Incident) and event.kind == "strike" and event.detail["fault"] in DAMAGING:
-            self.strikes.append((str(event.detail["fault"]), event.time))
+            self.strikes.append((str(event.detail["fault"]), event.time, event.index))
         elif isinstance(event, Observe) and "recovered" in event.values:
             now = cast("int", event.values["recovered"])
             before, had, index = self.had.get(event.host, (0, 0, 0))
             self.had[event.host] = now, now, event.index
-            kind, time = self.strikes[0] if len(self.strikes) == 1 else ("", 0.0)
+            kind, time, strike = self.strikes[0] if len(self.strikes) == 1 else ("", 0.0, 0)
             if kind not in _DETECTABLE or event.values["storage"] != "log":
                 return None
             self.judged += 1
             if now < (before if kind == "bit-rot" else had):
                 reason = f"{event.host} had {had} transactions, {_DETECTABLE[kind][1]}, and it came back with {now} and reported no loss"
                 lines = f"{time:.3f} s   {_DETECTABLE[kind][0]}", f"{event.time:.3f} s   {event.host} has recovered, with commit_ts {now}"
-                return Verdict(self.name, Status.INVALID, reason, Evidence("silent", lines, (), (index, event.index), (event.host,)))
+                evidence = Evidence("silent", link_events(lines, (strike, event.index)), (), (index, strike, event.index), (event.host,))
+                return Verdict(self.name, Status.INVALID, reason, evidence)
         elif isinstance(event, Observe) and "refused" in event.values:
             self.judged += len(self.strikes) == 1
         elif isinstance(event, Observe) and "committed" in event.values:

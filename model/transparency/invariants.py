@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 
 from ...properties.history import Event, Observe
 from ...properties.judged import Judged, Need
-from ...properties.verdict import Evidence, Status, Verdict
+from ...properties.verdict import Evidence, Status, Verdict, link_events
 from .merkle import MerkleTree
 
 __all__ = ["AppendOnly", "OneLeafPerDigest"]
@@ -174,4 +174,4 @@ class _LeafMonitor:
 def _invalid_verdict(name: str, kind: str, reason: str, lines: tuple[str, ...], earlier: Observe, event: Observe) -> Verdict:
     hosts = tuple(dict.fromkeys((earlier.host, event.host)))
     events = tuple(dict.fromkeys((earlier.index, event.index)))
-    return Verdict(name, Status.INVALID, reason, Evidence(kind, lines, (), events, hosts))
+    return Verdict(name, Status.INVALID, reason, Evidence(kind, link_events(lines, events), (), events, hosts))

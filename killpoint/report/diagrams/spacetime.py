@@ -197,12 +197,7 @@ def _schedule_html(record: Record) -> str:
         time, what, *more = row.cells
         words = " — ".join(filter(None, more))
         detail = f'<br><span class="became{" struck" * (shown.kind == "fault")}">{escape_html(words)}</span>' if words else ""
-        events = shown.events
-        if row.action is None and row.time == record.calmed:
-            events = events or tuple(event.index for event in record.trace or () if event.kind == "calm")
-        elif row.action is not None and (started := record.loads.get(row.action)):
-            events = (record.history.operation(started[0]).invoked,)
-        link = f' data-event="{events[0]}"' if events else ""
+        link = f' data-event="{shown.events[0]}" tabindex="0"' if shown.events else ""
         cells.append(f"<tr{link}><td>{time}</td><td>{escape_html(what)}{detail}</td></tr>")
     cells += [f"<tr><td></td><td>{escape_html(line)}</td></tr>" for line in ending]
     return f'<table class="plan">{"".join(cells)}</table>'

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from math import isclose
 from typing import Literal
 
@@ -14,9 +14,9 @@ from ...sim.schedule import Call, Inject
 from ..formatting import call_text, clean, short
 from ..text import ScheduleRow, describe_strike, list_run_rows
 from .crash_report import CrashReport, describe_damage
-from .story import ACTIONS, Story, StoryRow
+from .story import ACTIONS, MOST_NEEDED, Story, StoryRow
 
-__all__ = ["RowLimit", "add_actions", "add_damage", "blames_event", "describe_actions", "describe_call", "drop_action"]
+__all__ = ["RowLimit", "add_actions", "add_damage", "blames_event", "describe_actions", "describe_call", "drop_action", "list_cited_events"]
 
 RowLimit = int | Literal["auto"] | None
 """The most rows of a story, `auto` for those of the long form, or None for all."""
@@ -25,19 +25,18 @@ _MOST_ACTIONS = 26
 """The most actions that all get a row, besides the calls of the evidence.  A shrunk schedule rarely has more."""
 _KEPT_ACTIONS = 10
 """The actions that a longer schedule keeps.  Each may take two lines, and the steps need the other half of a report."""
-_MOST_CALLS = 8
-"""The last calls of the evidence that get a row although they are no action.  A linearization shows seven."""
 
 
 def add_actions(record: Record, story: Story, limit: RowLimit = "auto") -> Story:
     """Return a story that had only steps with each action of the run once, and with the calls of its evidence.  Number its rows."""
     planned, ending = list_run_rows(record, has_reads=False)
     evidence = record.failure.evidence if record.failure else None
-    named = evidence.operations[-_MOST_CALLS:] if evidence else ()
+    named, cited = evidence.operations if evidence else (), list_cited_events(record)
     rows = list(describe_actions(record, planned))
     shown = {row.operation for row in rows}
     calls = {operation.id: operation for operation in record.history.operations if operation.id not in shown}
-    wanted = [*named, *(step.operation for step in story.rows if not step.is_context)]
+    wanted: list[int | None] = [call.id for call in calls.values() if call.invoked in cited]
+    wanted += [step.operation for step in story.rows if not step.is_context]
     rows += [describe_call(calls[number]) for number in dict.fromkeys(wanted) if number in calls]
     rows = [replace(row, text=f"{row.text} in the read-back") if row.operation in record.read_back else row for row in rows]
     if named and not any(step.mark for step in story.rows):
@@ -51,12 +50,24 @@ def add_actions(record: Record, story: Story, limit: RowLimit = "auto") -> Story
         last = max((row.index for row in rows), default=0)
         rows.append(StoryRow(record.ended, last, "", "action", f"{clean(record.failure.name)} does not hold", mark="fails"))
     if limit == "auto":
-        kept = _drop_actions(rows, named)
+        kept = _drop_actions(rows, cited)
         story, rows = replace(story, other_actions=len(rows) - len(kept)), kept
     elif limit is not None:
         ranked = sorted(range(len(rows)), key=lambda place: (not rows[place].mark, rows[place].rank, -place))
         rows = [rows[place] for place in sorted(ranked[:limit])]
     return replace(story, rows=tuple(replace(row, number=number) for number, row in enumerate(rows, 1)), ending=tuple(ending))
+
+
+def list_cited_events(record: Record) -> set[int]:
+    """Return the events that the evidence cites.  Its last `MOST_NEEDED` calls are given by their invocations."""
+    evidence = record.failure.evidence if record.failure else None
+    if evidence is None:
+        return set()
+    calls = {call.id: call for call in record.history.operations}
+    ends = {index: call for call in calls.values() for index in (call.invoked, call.completed)}
+    cited = [ends[index] for index in evidence.events if index in ends] + [calls[each] for each in evidence.operations if each in calls]
+    last = list(dict.fromkeys(call.invoked for call in reversed(cited)))[:MOST_NEEDED]
+    return {*last, *(index for index in evidence.events if index not in ends)}
 
 
 def blames_event(record: Record) -> bool:
@@ -72,12 +83,12 @@ def blames_event(record: Record) -> bool:
     return bool(evidence.events) and not any(row.kind == "check" for row in evidence.rows)
 
 
-def drop_action(story: Story, named: Collection[int]) -> Story | None:
-    """Return a story without its least telling call, or None if only the `named` calls are left.
+def drop_action(story: Story, cited: set[int]) -> Story | None:
+    """Return a story without its least telling call, or None if only the calls with `cited` events are left.
 
     The last call that only repeats an earlier row goes first, and else the oldest.  The calls that a step refers to go last.
     """
-    calls = [row for row in story.rows if row.kind == "call" and not row.mark and row.operation not in named]
+    calls = [row for row in story.rows if row.kind == "call" and not row.mark and cited.isdisjoint(row.events)]
     firsts = {(row.text, row.outcome): row for row in reversed(calls)}
     referred = {row.operation for row in story.rows if row.kind not in ACTIONS and not row.is_context}
 
@@ -124,8 +135,11 @@ def describe_actions(record: Record, planned: Sequence[ScheduleRow]) -> Iterator
     for row in planned:
         action = None if row.action is None else record.schedule.actions[row.action]
         _, what, when, effect = row.cells
-        shown = StoryRow(row.time, index, "", "action", "; ".join(filter(None, (f"{what} {when}".rstrip(), effect))), events=row.events)
-        if isinstance(action, Inject) and row.action in strikes:
+        text = "; ".join(filter(None, (f"{what} {when}".rstrip(), effect)))
+        shown = StoryRow(row.time, row.events[0] if row.events else index, "", "action", text, events=row.events)
+        if row.action is not None and (began := record.loads.get(row.action)):
+            shown = replace(shown, events=(record.history.operation(began[0]).invoked,))
+        elif isinstance(action, Inject) and row.action in strikes:
             strike = strikes[row.action]
             shown = replace(_describe_fault(strike, what, when), events=(strike.index, *effects.get(strike.index, ())))
         elif isinstance(action, Call) and row.action not in record.missed:
@@ -166,12 +180,12 @@ def _describe_fault(strike: Strike, what: str, when: str) -> StoryRow:
     return StoryRow(strike.time, strike.index, host, "fault", text, outcome=short(effects, 400))
 
 
-def _drop_actions(rows: Sequence[StoryRow], named: Sequence[int]) -> list[StoryRow]:
+def _drop_actions(rows: Sequence[StoryRow], cited: set[int]) -> list[StoryRow]:
     """Return the rows without most actions of a long schedule.
 
-    The `named` calls stay.  The faults come next, because they explain the restarts and the losses.  The latest come first.
+    The actions with `cited` events stay.  The faults come next, because they explain the restarts and the losses.  The latest come first.
     """
-    actions = [place for place, row in enumerate(rows) if row.kind in ACTIONS and row.operation not in named]
+    actions = [place for place, row in enumerate(rows) if row.kind in ACTIONS and cited.isdisjoint(row.events)]
     if len(actions) <= _MOST_ACTIONS:
         return list(rows)
     actions.sort(key=lambda place: rows[place].kind == "fault")

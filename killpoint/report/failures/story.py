@@ -14,6 +14,7 @@ from ..formatting import clean
 __all__ = [
     "ACTIONS",
     "CAUSES",
+    "MOST_NEEDED",
     "CodePlace",
     "ExecutedLine",
     "RaisedError",
@@ -31,6 +32,9 @@ ACTIONS = ("call", "fault", "action")
 
 CAUSES = ("call", "start", "request")
 """The kinds of row in a request tree for which hosts work."""
+
+MOST_NEEDED = 12
+"""The most rows that each rule of the timeline always shows.  Only a run that is not shrunk has more."""
 
 _FRAMES = 3
 """The most frames that `StoryRow.locate` names."""

@@ -9,6 +9,7 @@
 | `steps.py` | give each step of a host its cause, and its reason for being shown |
 | `effects.py`, `roles.py`, `statements.py`, `swallowed.py`, `functions.py` | the parts of those steps |
 | `details.py` | the steps that need no traced code |
+| `needed.py` | mark the steps that are always shown |
 | `timeline.py` | join equal steps, and rank them |
 | `stalls.py` | end a stall with one failing call |
 | `locks.py` | name the locks that are never released |

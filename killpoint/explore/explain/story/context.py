@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property
+from math import inf
 
 from ....properties.history import Operation
 from ....report.failures.story import SourceLine
@@ -54,6 +55,12 @@ class Context:
         return [call for call in calls if self.named & {call.invoked, call.completed} or self.items.has_value(call.argument)]
 
     @cached_property
+    def wrong_call(self) -> Operation | None:
+        """The decisive call of the evidence."""
+        evidence = self.record.failure.evidence if self.record.failure else None
+        return next((call for call in self.calls if evidence and call.id in evidence.operations[-1:]), None)
+
+    @cached_property
     def connections(self) -> list[list[ConnectionRow]]:
         """The rows of each troubled connection."""
         return list(describe_connections(self.trace))
@@ -62,6 +69,10 @@ class Context:
     def first_action(self) -> int:
         """The index of the first fault or call, or 0."""
         return next((event.index for event in self.trace if event.kind in ("strike", "invoke")), 0)
+
+    def is_during(self, call: Operation, host: str, index: int) -> bool:
+        """Return True if `host` was making a call at the event `index`."""
+        return self.callers[call.invoked] == host and call.invoked < index < (call.completed or inf)
 
     def find_stack(self, index: int) -> tuple[SourceLine, ...]:
         """Return the user's own frames that caused an event, if they were recorded."""

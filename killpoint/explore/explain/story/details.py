@@ -9,13 +9,14 @@ from ....properties.verdict import SERVICE_INCIDENT
 from ....report.failures.story import StoryRow
 from ....report.failures.story_connections import ConnectionRow, describe_message
 from ....report.formatting import CONNECTION_FAULTS, connection_fault_text, describe_loss, event_text, format_count, value_text
+from ....report.messages import Arrow
 from ....report.segments import is_bare, segment_of
 from ....sim.record import is_stall
 from ....sim.recording.trace import ServerSegment, TraceEvent
 from ..items import count_words
 from .context import Context
 
-__all__ = ["concerns_failure", "describe_crash", "describe_event", "describe_incident", "list_messages"]
+__all__ = ["concerns_failure", "describe_crash", "describe_event", "describe_flight", "describe_incident", "list_messages"]
 
 _ROUTINE = frozenset(
     {"send", "deliver", "drop", "disk", "step", "suspend", "killpoint", "log", "observe", "escape", "invoke", "complete", "start", "exit"}
@@ -83,12 +84,21 @@ def list_messages(context: Context, *, has_requests: bool) -> Iterator[StoryRow]
     for flight in context.flights:
         if flight.end is None or not (flight.irregular or not (has_requests or flight.routine)):
             continue
-        send, end = context.trace[flight.start], context.trace[flight.end]
-        segment = segment_of(send.detail)
-        if segment is not None and (is_bare(segment) or isinstance(segment, ServerSegment)):
-            continue
-        text = f"{'does not receive' if flight.why else 'receives'} {flight.sender}'s {describe_message(send)}"
-        outcome = f"({flight.describe_irregular()})" if flight.irregular else ""
-        if flight.why:
-            outcome = describe_loss([flight.why])
-        yield StoryRow(end.time, end.index, str(end.host), "message", text, outcome=outcome, events=(end.index,), cause=send.index)
+        segment = segment_of(context.trace[flight.start].detail)
+        if segment is None or not (is_bare(segment) or isinstance(segment, ServerSegment)):
+            yield describe_flight(context, flight)
+
+
+def describe_flight(context: Context, flight: Arrow) -> StoryRow:
+    """Return the row of a message's arrival or loss, or of its send if it is still in flight."""
+    send = context.trace[flight.start]
+    if flight.end is None:
+        return StoryRow(
+            send.time, send.index, flight.sender, "message", describe_message(send), (flight.to,), "in flight", events=(send.index,)
+        )
+    end = context.trace[flight.end]
+    text = f"{'does not receive' if flight.why else 'receives'} {flight.sender}'s {describe_message(send)}"
+    outcome = f"({flight.describe_irregular()})" if flight.irregular else ""
+    if flight.why:
+        outcome = describe_loss([flight.why])
+    return StoryRow(end.time, end.index, str(end.host), "message", text, outcome=outcome, events=(end.index,), cause=send.index)

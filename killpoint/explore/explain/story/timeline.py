@@ -1,8 +1,8 @@
 """Join the equal steps of a failure, and rank them for the timeline.
 
-Each step has a `Reason`.  The reasons take turns, so that none fills the report alone.  The steps of one reason are taken from both
-ends, because the first write and the last often explain those in between.  The further steps of the long form follow, the
-rarest first.
+Each step has a `Reason`.  The steps of `needed.py` are always shown.  The other reasons take turns, so that none fills the report alone.
+The steps of one reason are taken from both ends, because the first write and the last often explain those in between.  The further steps
+of the long form follow, the rarest first.
 """
 
 from __future__ import annotations
@@ -14,10 +14,11 @@ from collections.abc import Hashable, Iterable, Mapping, Sequence
 
 from msgspec.structs import replace
 
-from ....report.failures.story import StoryRow
+from ....report.failures.story import MOST_NEEDED, StoryRow
 from ....report.formatting import clean
 from ..table.events import Span
 from .context import Context
+from .needed import mark_needed
 from .steps import RARE, Reason, Step, StepFinder
 from .traced_run import TracedRun
 
@@ -37,13 +38,11 @@ _TEXT = 600
 def choose_steps(context: Context, traced: TracedRun | None, *, is_complete: bool) -> list[StoryRow]:
     """Return the ranked steps of a failure in order, masked.  Without `traced`, they lack causes, and there are no requests or exceptions."""
     finder = StepFinder(context, traced, is_complete=is_complete)
-    found = finder.list_steps()
+    found = mark_needed(finder.list_steps(), context, traced.observed if traced else set())
     steps = _demote_repeats(_join_equal([step for step in found if step.reason < Reason.RELATED], context))
     chosen = []
     for step, rank in zip(steps, _rank_steps(steps, finder.roots), strict=True):
-        if step.reason is Reason.VIOLATION:
-            chosen.append(step)
-        elif rank <= _MOST_STEPS or is_complete:
+        if rank <= _MOST_STEPS or is_complete:
             row = replace(step.row, rank=rank, is_context=step.reason >= Reason.TREE, is_detail=rank > _MOST_STEPS)
             chosen.append(step._replace(row=row))
     details = _order_details([step for step in found if step.reason >= Reason.RELATED], context, is_complete=is_complete)
@@ -64,7 +63,7 @@ def _locate(step: Step) -> tuple[float, int, float]:
 
 
 def _rank_steps(steps: Sequence[Step], roots: Mapping[Span | None, int]) -> list[int]:
-    """Return the rank of each step, from 1."""
+    """Return the rank of each step: 0 if it is always shown, and otherwise from 1."""
     series: defaultdict[Hashable, list[int]] = defaultdict(list)
     for place, (reason, _, root, _) in enumerate(steps):
         series[reason, root if reason in (Reason.TREE, Reason.OTHER_TREE) else None].append(place)
@@ -73,9 +72,10 @@ def _rank_steps(steps: Sequence[Step], roots: Mapping[Span | None, int]) -> list
         for earlier, place in enumerate(places):
             reason, _, root, _ = steps[place]
             turn = min(2 * (len(places) - 1 - earlier), 2 * earlier + 1)
-            keys[place] = max(reason, Reason.ROLE), 0 if reason is Reason.SHARED_ROLE else turn, reason, roots.get(root, len(roots))
+            if reason > Reason.ATTEMPT or turn >= MOST_NEEDED:
+                keys[place] = max(reason, Reason.ROLE), 0 if reason is Reason.SHARED_ROLE else turn, reason, roots.get(root, len(roots))
     ranks = {place: rank for rank, place in enumerate(sorted(keys, key=keys.__getitem__), 1)}
-    return [ranks[place] for place in range(len(steps))]
+    return [ranks.get(place, 0) for place in range(len(steps))]
 
 
 def _order_details(steps: Sequence[Step], context: Context, *, is_complete: bool) -> list[Step]:
@@ -86,14 +86,7 @@ def _order_details(steps: Sequence[Step], context: Context, *, is_complete: bool
         return row.kind, row.sources, words
 
     counts = Counter(identify(step.row) for step in steps)
-    # A late or lost message is unusual however often it happens, so the first of a series stays.
-    first = {identify(step.row): step for step in reversed(steps) if step.row.kind == "message" and step.row.outcome}
-
-    def is_wanted(step: Step) -> bool:
-        shape = identify(step.row)
-        return step.reason is Reason.RELATED or counts[shape] <= RARE or first.get(shape) is step
-
-    wanted = steps if is_complete else filter(is_wanted, steps)
+    wanted = [step for step in steps if is_complete or step.reason is Reason.RELATED or counts[identify(step.row)] <= RARE]
     joined = _join_equal(wanted, context)
     joined.sort(key=lambda step: (step.reason, step.row.index < context.first_action, counts[identify(step.row)], -step.row.index))
     return joined if is_complete else joined[:_MOST_DETAILS]
@@ -132,5 +125,5 @@ def _demote_repeats(steps: Sequence[Step]) -> list[Step]:
     for place, (reason, row, _, _) in enumerate(steps):
         host = row.host if row.kind in ("role", "restart") else ""
         series[reason, row.kind, host, row.operation, row.sources or row.text.partition(" ")[0]].append(place)
-    repeats = {place for places in series.values() for place in places[1:-_LAST_REPEATS]}
+    repeats = {place for places in series.values() for place in places[1:-_LAST_REPEATS] if steps[place].reason > Reason.ATTEMPT}
     return [step._replace(reason=Reason.REPEAT) if place in repeats else step for place, step in enumerate(steps)]

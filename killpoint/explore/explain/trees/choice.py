@@ -10,7 +10,7 @@ from itertools import chain
 from math import inf
 from typing import NamedTuple
 
-from ....properties.history import Incident, Observe, Operation
+from ....properties.history import Incident, Operation
 from ....report.formatting import body_text
 from ....report.segments import carries_data, segment_of
 from ....report.wire import label_server_traffic
@@ -48,22 +48,9 @@ def _list_calls(record: Record, items: Items) -> tuple[list[Operation], list[Ope
 
 
 def _list_events(record: Record) -> list[int]:
-    """Return the events of the evidence from the last.  The revocation of an accepted key comes second, on the accepting host if any."""
+    """Return the events of the evidence from the last."""
     evidence = record.failure.evidence if record.failure else None
-    events = list(reversed(evidence.events if evidence else ()))
-    observations = [event for event in record.history if isinstance(event, Observe)]
-    for accepted in (event for event in observations if event.index in events[:1]):
-        match accepted.values.get("accepted"):
-            case (key, _):
-                host = accepted.values.get("presented_to", accepted.host)
-                revocations = [event for event in observations if _revokes(event, host, key)]
-                revocations += [event for event in observations if event.values.get("revoked") == key]
-                events[1:1] = [event.index for event in revocations[:1]]
-    return events
-
-
-def _revokes(event: Observe, host: object, key: object) -> bool:
-    return (host, key) in (event.values.get("revoked_there"), (event.host, event.values.get("revoked")))
+    return list(reversed(evidence.events if evidence else ()))
 
 
 def plan_budget(record: Record, end: float = inf) -> Budget:
