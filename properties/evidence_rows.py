@@ -7,7 +7,7 @@ from typing import Literal
 
 import msgspec
 
-__all__ = ["EvidenceRow", "RowKind", "TypedLine", "collect_rows", "link_events", "type_line", "type_unwritten"]
+__all__ = ["EvidenceRow", "RowKind", "TypedLine", "collect_rows", "link_events", "type_line", "type_refusal", "type_unwritten"]
 
 RowKind = Literal["text", "call", "omission", "model", "frame", "idle", "reply", "check", "unwritten"]
 
@@ -25,6 +25,7 @@ class EvidenceRow(msgspec.Struct, frozen=True):
         file: The source file of a frame.
         event: The index of the event that the line is about, or None.
         value: The rendered value of an `unwritten` line.
+        causes: The ids of the other operations that the refusal mentions.
     """
 
     text: str
@@ -34,6 +35,7 @@ class EvidenceRow(msgspec.Struct, frozen=True):
     file: str = ""
     event: int | None = None
     value: str = ""
+    causes: tuple[int, ...] = ()
 
 
 class TypedLine(str):
@@ -44,7 +46,14 @@ class TypedLine(str):
 
 
 def type_line(
-    text: str, kind: RowKind = "text", operation: int | None = None, *, event: int | None = None, refusal: str = "", file: str = ""
+    text: str,
+    kind: RowKind = "text",
+    operation: int | None = None,
+    *,
+    event: int | None = None,
+    refusal: str = "",
+    file: str = "",
+    causes: tuple[int, ...] = (),
 ) -> TypedLine:
     """Return a line for `Evidence.lines` that is about the `operation` with this id, or the `event` with this index.
 
@@ -63,6 +72,13 @@ def type_unwritten(text: str, value: str) -> TypedLine:
     """Return the line which states that no operation wrote a rendered `value`."""
     line = TypedLine(text)
     line.row = EvidenceRow(text, "unwritten", value=value)
+    return line
+
+
+def type_refusal(text: str, operation: int, refusal: str, causes: Iterable[int]) -> TypedLine:
+    """Return the row of a call for which no order has a place."""
+    line = TypedLine(text)
+    line.row = EvidenceRow(text, "call", operation, refusal, causes=tuple(causes))
     return line
 
 

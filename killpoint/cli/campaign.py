@@ -30,7 +30,7 @@ def run(options: Namespace) -> int:
         report.tally.is_strict = options.strict
         show_report(report, plain=options.json)
         if options.html is not None:
-            write_atomically(options.html, [campaign_page(report).encode()])
+            write_atomically(options.html, [campaign_page(report, str(options.file)).encode()])
         if options.failures is not None:
             written = _write_failures(results, options.failures)
             if not options.json:

@@ -1,8 +1,8 @@
 """Turn the messages of a trace into arrows, and classify each as routine or irregular.
 
 A message between two hosts of the system is *routine* if it repeats the previous message on its link and the sender has heard from no
-client since.  One integer may differ, unless it is a term.  This finds heartbeats, their replies and idle polling without knowing the
-protocol, so the diagram can dim and fold them.
+client since.  One integer may differ, unless it is a term.  An answer to a new message is never routine.  This finds heartbeats, their
+replies and idle polling without knowing the protocol, so the diagram can dim and fold them.
 
 A TCP segment or UDP datagram is compared by its content (`payloads.py`) with the previous message of the same type on its link.  Timestamps
 may differ too.  A repeat that keeps a steady period is routine even if the sender has heard from a client.  The set-up of a
@@ -90,10 +90,14 @@ def arrows(events: Sequence[TraceEvent]) -> list[Arrow]:
     irregular = _irregular_deliveries(events, position)
     messages = read_messages(events)
     series: defaultdict[tuple[str, str, str], _Series] = defaultdict(_Series)
+    news: set[int] = set()
+    owed: set[tuple[str | None, str | None]] = set()  # the links on which the next message answers a new one
     found: list[Arrow] = []
     for place, event in enumerate(events):
         if event.kind == "deliver" and event.detail.get("sender") in clients:
             heard[event.host] = place
+        if event.kind == "deliver" and event.cause in position and position[event.cause] in news:
+            owed.add((event.host, events[position[event.cause]].host))
         if event.kind != "send" or event.host is None:
             continue
         to, body = value_text(event.detail.get("to")), event.detail.get("body")
@@ -101,17 +105,22 @@ def arrows(events: Sequence[TraceEvent]) -> list[Arrow]:
         segment = segment_of(event.detail)
         if segment is None:
             last, before = previous.get(link, (-1, None))
-            routine = heard.get(event.host, -1) < last and _repeats(before, body)
+            repeats = _repeats(before, body)
+            routine = repeats and heard.get(event.host, -1) < last
             previous[link] = place, body
             name = message_name(body)
             is_type = name in NAMELESS and name == get_class(body).__name__  # the command "list" is a name
             nameless = is_type or isinstance(body, dict)  # its text has its name already
         else:
             start, payload = messages[place]
-            routine = series[*link, payload.name].add(start, event.time, payload, heard.get(event.host, -1))
+            repeats, routine = series[*link, payload.name].add(start, event.time, payload, heard.get(event.host, -1), link in owed)
             name = clean(payload.name) or segment.kind
             nameless = not payload.name
-        routine = routine and clients.isdisjoint(link)
+        routine = routine and clients.isdisjoint(link) and (segment is not None or link not in owed)
+        if segment is None or not is_bare(segment):
+            owed.discard(link)
+            if not repeats:
+                news.add(place)
         if isinstance(segment, ServerSegment) and (segment.setup or (segment.client_kind and is_bare(segment))):
             routine = True
         if nameless:
@@ -120,7 +129,7 @@ def arrows(events: Sequence[TraceEvent]) -> list[Arrow]:
             asked[link] = name
         for copy, end in enumerate(ends.get(place, [None])):
             why = value_text(events[end].detail.get("why", "")) if end is not None and events[end].kind == "drop" else ""
-            dropped = why or ("dropped" if end is not None and events[end].kind == "drop" else "")
+            dropped = why or ("lost" if end is not None and events[end].kind == "drop" else "")
             found.append(Arrow(place, end, event.host, to, name, routine, copy > 0, dropped, irregular.get(end, "")))
     return found
 
@@ -133,20 +142,20 @@ class _Series:
         self._payload: Payload | None = None
         self._time = 0.0
         self._interval = 0.0
-        self._routine = False
+        self._repeats = self._routine = False
 
-    def add(self, start: int, time: float, payload: Payload, heard: int) -> bool:
-        """Add a segment, and return True if its message is routine.
+    def add(self, start: int, time: float, payload: Payload, heard: int, answers_news: bool) -> tuple[bool, bool]:
+        """Add a segment.  Return whether its message repeats the previous one, and whether it is routine.
 
         `start` is the position of the message's first segment, and `heard` is the position of the sender's last delivery from a client.
         """
         if start != self._start:
             interval = time - self._time
             periodic = abs(interval - self._interval) < _PERIOD_TOLERANCE * interval
-            repeats = self._payload is not None and _repeats_payload(self._payload, payload)
-            self._routine = repeats and (periodic or heard < self._start)
+            self._repeats = self._payload is not None and _repeats_payload(self._payload, payload)
+            self._routine = self._repeats and not answers_news and (periodic or heard < self._start)
             self._start, self._payload, self._time, self._interval = start, payload, time, interval
-        return self._routine
+        return self._repeats, self._routine
 
 
 def _repeats_payload(before: Payload, payload: Payload) -> bool:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import sys
 from collections.abc import Iterator, Sequence
 from functools import lru_cache
 
@@ -53,6 +54,7 @@ _COLLECTION = re.compile(r"(?:(?<!credential)s|s?_(?:by_\w+|map|list|table|dict)
 _PUBLIC_FIELD = re.compile(
     r"""(?:^|_)(?: ids? | name | user | username | login | email | host | url | uri | path | database | region | scopes?
                  | type | kind | status | algorithm | issuer | subject | holder | at | public_key
+                 | kid | keyid | fingerprint | thumbprint | serial
         )$""",
     re.VERBOSE,
 )
@@ -204,8 +206,8 @@ def find_locations(text: str) -> list[Span]:
 
 
 def find_in_value(name: str, value: str) -> list[Span]:
-    """Return the parts of a value that its name marks as secret."""
-    if not _may_name_secret(name):
+    """Return the parts of a value that its name marks as secret.  The dotted name of an imported module is public."""
+    if not _may_name_secret(name) or ("." in value and value in sys.modules):
         return []
     name = _normalize(name)
     if name.endswith("token") and value.isdigit() and not is_distinctive(value):  # a version, as in session consistency

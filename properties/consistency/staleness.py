@@ -22,6 +22,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Callable, Hashable, Iterable, Sequence
 from dataclasses import dataclass, field, replace
+from math import ulp
 
 import msgspec
 
@@ -46,7 +47,7 @@ __all__ = ["BoundedStaleness", "KAtomic"]
 Expired = Callable[[], bool]
 
 TOLERANCE = 1e-9
-"""The tolerance for comparing times, in seconds.  It absorbs floating-point rounding."""
+"""The tolerance for comparing times, in seconds.  It absorbs floating-point rounding, which is larger for a Unix time."""
 
 UNREAD = object()
 """A placeholder for every value that was never read."""
@@ -128,7 +129,7 @@ class BoundedStaleness:
             called = float(one.invoked)
             if self.seconds and one.ok and self.specification.pure(call_of(one)):
                 # Move the invocation to just before the first completion within the staleness window.
-                at = bisect_left(times, one.invoked_at - self.seconds - TOLERANCE)
+                at = bisect_left(times, one.invoked_at - self.seconds - max(TOLERANCE, 4 * ulp(one.invoked_at)))
                 called = min(called, ends[at][0] - 0.5) if at < len(ends) else called
             moments.append((called, 0, place))
             if one.completed is not None:

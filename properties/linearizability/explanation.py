@@ -11,7 +11,7 @@ from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 from .._support.time_format import Places, format_intervals, in_history
-from ..evidence_rows import type_line, type_unwritten
+from ..evidence_rows import type_line, type_refusal, type_unwritten
 from ..history import Operation, Outcome, call_text, is_rejection, render
 from ..models.counter import Counter
 from ..models.queues import Container, FifoQueue, PriorityQueue, Stack
@@ -32,6 +32,8 @@ class _Cause(NamedTuple):
 
     text: str
     is_final: bool = False
+    named: tuple[Operation, ...] = ()
+    """The other operations that the text mentions."""
 
 
 class ViolationExplanation(NamedTuple):
@@ -67,16 +69,15 @@ def explain(
     hidden = len(deepest.placed) - len(placed)
     others = [operation for operation in deepest.candidates if operation is not stuck]
     rows = [(operation, "") for operation in placed]
-    why, is_final = _explain_refusal(specification, deepest, given)
+    why, is_final, named = _explain_refusal(specification, deepest, given)
     rows.append((stuck, f"cannot be placed: {why}"))
     rows += [(operation, _explain_candidate(specification, deepest, operation)) for operation in others[:SHOWN]]
     result_filter = _ResultFilter(specification, [operation for operation, _note in rows], deepest)
     ids = {operation.id for operation, _note in rows}
     ended = {operation.id: operation for operation in whole if operation.id in ids}
     lines = _format_table([(ended.get(operation.id, operation), remark) for operation, remark in rows], result_filter, places)
-    lines = [
-        type_line(line, "call", one.id, refusal=remark if one is stuck else "") for line, (one, remark) in zip(lines, rows, strict=True)
-    ]
+    lines = [type_line(line, "call", one.id) for line, (one, _) in zip(lines, rows, strict=True)]
+    lines[len(placed)] = type_refusal(str(lines[len(placed)]), stuck.id, rows[len(placed)][1], (one.id for one in named))
     if hidden:
         lines.insert(0, type_line(f"(an order of {hidden} earlier operations, then)", "omission"))
     if len(others) > SHOWN:
@@ -86,6 +87,7 @@ def explain(
         lines.append(type_unwritten(f"({note})", note.unwritten))
     elif note and (others or not is_final or counted or isinstance(note, Note)):
         lines.append(f"({note})")
+    placed = (*(one for one in named if one.id not in ids), *placed)
     shown = [*placed, *others[:SHOWN], stuck]
     events = [event for operation in (*placed, stuck) for event in (operation.invoked, operation.completed) if event is not None]
     return ViolationExplanation(
@@ -177,8 +179,8 @@ def _explain_refusal(specification: Specification, deepest: PartialLinearization
         return _Cause(why if later else f"{why}; no call has changed the initial state")
     blamed = _find_insert(specification, deepest, following) or blamed
     if blamed.completed is not None and blamed.completed < stuck.invoked:
-        return _Cause(f"{why}; {_describe_earlier(blamed)}", is_final=True)
-    return _Cause(f"{why}, after {_format_call(blamed)} of {blamed.who}")
+        return _Cause(f"{why}; {_describe_earlier(blamed)}", is_final=True, named=(blamed,))
+    return _Cause(f"{why}, after {_format_call(blamed)} of {blamed.who}", named=(blamed,))
 
 
 def _describe_earlier(operation: Operation) -> str:
@@ -210,8 +212,9 @@ def _describe_blocker(container: Container, deepest: PartialLinearization) -> _C
     if first.completed is None:
         return None
     if isinstance(container, FifoQueue) and wanted is not None and first.completed < wanted.invoked:
-        return _Cause(f"{_format_call(first)} of {first.who} had returned before {_format_call(wanted)} of {wanted.who} began")
-    return _Cause(_describe_earlier(first), is_final=True) if first.completed < stuck.invoked else None
+        text = f"{_format_call(first)} of {first.who} had returned before {_format_call(wanted)} of {wanted.who} began"
+        return _Cause(text, named=(first, wanted))
+    return _Cause(_describe_earlier(first), is_final=True, named=(first,)) if first.completed < stuck.invoked else None
 
 
 def _explain_candidate(specification: Specification, deepest: PartialLinearization, operation: Operation) -> str:

@@ -203,7 +203,7 @@ class Times:
 
     def to_nanoseconds(self, time: float) -> int:
         """Convert a duration to nanoseconds.  Call this only after all times have been read."""
-        return int(time * (self._unit or (UNITS["s"] if self._fractions else 1)))
+        return round(time * (self._unit or (UNITS["s"] if self._fractions else 1)))
 
 
 class Clock:

@@ -124,7 +124,7 @@ def read_spans(elements: RecordSource, path: str, *, ignored: Collection[str] = 
             recording.add(process, kind, span.function, value, span.key, span.error if ends else None, times.to_nanoseconds(time - start))
         except ValueError as wrong:
             raise ReadError(str(wrong), path, span.line) from None
-    history = recording.build_history(path)
+    history = recording.build_history(path, origin=max(times.to_nanoseconds(start), 0))
     history.has_guessed_unit = has_guessed_unit
     return history
 

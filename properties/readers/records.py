@@ -342,8 +342,10 @@ class Recording:
             self._final_reads.add(slot)
             self.add_incident("info", FINAL_READ, None, time=int(columns.times[-1]), detail={"operation": slot})
 
-    def build_history(self, path: str) -> History:
+    def build_history(self, path: str, origin: int = 0) -> History:
         """Finish and return the history.  `path` is the file's name for error messages.
+
+        `origin` is added to all times once their order is settled, because a float cannot hold the nanoseconds of a date.
 
         Raises:
             OrderError: The timestamps contradict the order of the records.
@@ -369,6 +371,8 @@ class Recording:
                     now = int(time)
                 elif time != now:
                     times[place] = now
+        if origin:
+            times = columns.times = array("d", (time + origin for time in times))
         for place in _find_other_kind_rows(columns.kinds):
             slot = columns.slots[place]
             columns.others[slot] = msgspec.structs.replace(columns.others[slot], index=place, time=times[place] / NANOSECONDS)

@@ -25,7 +25,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from heapq import heappop, heappush
 from itertools import islice
-from math import inf
+from math import inf, ulp
 from operator import attrgetter
 from typing import ClassVar, NamedTuple
 
@@ -223,7 +223,8 @@ class Lease(Workload):
         duration = self.duration if call.duration is None else call.duration
         ends = [one.invoked_at + duration] if duration is not None else []
         ends += [call.expires] if call.expires is not None else []
-        return min(ends) - self.bound if ends else None
+        rounding = 4 * ulp(one.invoked_at)  # of a Unix time, nearly a microsecond
+        return min(ends) - self.bound - rounding if ends else None
 
 
 class _LeaseCall(NamedTuple):

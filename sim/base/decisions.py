@@ -126,7 +126,7 @@ class CodeUse(StrEnum):
     OPTED_OUT = "opted out"
     """A host had several threads, but the scenario turns preemption off."""
     TRIO_WORKERS = "trio workers"
-    """A host started a worker thread of trio while another one was blocked.  Such threads are never preempted."""
+    """A host started a worker thread of trio while another one was blocked.  Only older results files have this fact."""
     PROCESSES = "processes"
     """An app was a process host, which gets no memory faults, and no failing, full or lost disks."""
     CONCURRENT_PROCESSES = "concurrent processes"

@@ -22,7 +22,6 @@ from typing import TYPE_CHECKING, Any, ClassVar
 import outcome
 import trio
 
-from ..base.decisions import CodeUse
 from ..base.frames import walk_frames
 from ..cpython.tracing import Probe
 from . import driving as running
@@ -202,8 +201,6 @@ def start(
     machine: EngineHost, call: Callable[[], object], deliver: Callable[[outcome.Outcome[Any]], object], name: str | None = None
 ) -> None:
     """Run `call` in a host thread and pass its outcome to `deliver`.  Call this from the host's event loop."""
-    if machine.world.finalizers.threads:
-        machine.world.noise.threaded_code.add((CodeUse.TRIO_WORKERS, machine.name))
     thread = _idle.pop() if _idle else HostThread()
     wait = thread.begin(call, name)
     if wait is None:

@@ -176,7 +176,9 @@ def test_the_report_distinguishes_no_shrinking_from_its_time_limit(tmp_path: Pat
     report = "".join(done.lines())
     assert f"Not shrunk: {len(record.schedule.actions)} actions (shrinking is off; set KILLPOINT_SHRINKING above 0), " in report
     assert "time limit" not in report
-    assert "reached the time limit, continue with `killpoint shrink`" in "".join(msgspec.structs.replace(done, is_off=False).lines())
+    assert "reached the time limit minus the reserve for explaining" in " ".join(
+        " ".join(msgspec.structs.replace(done, is_off=False).lines()).split()
+    )
     assert f"Shrink:   killpoint shrink {done.path}" in done.lines()
     monkeypatch.setenv("KILLPOINT_SHRINKING", "soon")
     with pytest.raises(ValueError, match="KILLPOINT_SHRINKING is 'soon': give the seconds"):

@@ -242,7 +242,7 @@ def test_a_twin_that_the_failure_does_not_need_is_not_mentioned():
 @pytest.mark.parametrize(("mix", "is_undeclared"), [(faults.pauses(), True), (faults.kills(), False), (faults.power_losses(), False)])
 def test_a_needed_fault_outside_the_mix_is_named(mix, is_undeclared):
     text = report(with_host(cache, faults=mix), PUT, Inject(1.0, faults.Kill("db", duration=0.1)), GET)
-    assert ("needs the fault kill, which the scenario's `faults` does not declare" in text) == is_undeclared
+    assert ("passes without the fault kill, which the scenario's `faults` does not declare" in text) == is_undeclared
 
 
 def test_the_restart_of_a_script_is_not_an_undeclared_fault():

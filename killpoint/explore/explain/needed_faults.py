@@ -25,12 +25,12 @@ def describe_needed_faults(record: Record, scenario: type[Scenario]) -> tuple[st
     for strikes, need in _list_unusual_faults(record, scenario):
         again = observe_run(_remove_faults(record, strikes), scenario, Observer(), options=FULL)
         if again is not None and again.failure is None:
-            sentences.append(clean(f"The failure needs {need}.", 600))
+            sentences.append(clean(need, 600))
     return tuple(sentences)
 
 
 def _list_unusual_faults(record: Record, scenario: type[Scenario]) -> Iterator[tuple[list[Strike], str]]:
-    """Yield the faults of each unusual kind, with a phrase for them."""
+    """Yield the faults of each unusual kind, with the sentence for a run that passes without them."""
     schedule = record.schedule
     kinds: dict[str, list[Strike]] = {}
     for strike in record.strikes:
@@ -41,11 +41,11 @@ def _list_unusual_faults(record: Record, scenario: type[Scenario]) -> Iterator[t
         assert isinstance(action, Inject)
         hosts = join_with_and(list(dict.fromkeys(host for strike in strikes for host in strike.hosts)))
         if isinstance(action.fault, Twin):
-            yield strikes, f"a duplicate of {hosts}: the run passes without it"
+            yield strikes, f"The failure needs a duplicate of {hosts}: the run passes without it."
         elif isinstance(action.fault, DiskRollback):
-            yield strikes, f"an old disk on {hosts}: the run passes with a plain restart"
-        elif _is_undeclared(action.fault, scenario, schedule.mutant):
-            yield strikes, f"the fault {kind}, which the scenario's `faults` does not declare"
+            yield strikes, f"The failure needs an old disk on {hosts}: the run passes with a plain restart."
+        elif _is_undeclared(action.fault, scenario, schedule.mutant):  # a declared fault may have the same effect
+            yield strikes, f"This run passes without the fault {kind}, which the scenario's `faults` does not declare."
 
 
 def _is_undeclared(fault: Fault, scenario: type[Scenario], mutant: str | None) -> bool:

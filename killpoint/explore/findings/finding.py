@@ -144,7 +144,7 @@ def _describe_early_end(shrunk: Shrunk, cap_note: str) -> str:
     if shrunk.stopped:
         return f"; interrupted, continue with {name_shrink()}"
     if shrunk.late:
-        return f"; {cap_note or 'reached the time limit'}, continue with {name_shrink()}"
+        return f"; {cap_note or 'reached the time limit minus the reserve for explaining'}, continue with {name_shrink()}"
     if shrunk.spent:
         return f"; reached the run limit, continue with {name_shrink()}"
     return ""
@@ -156,7 +156,7 @@ def _describe_reduction(shrunk: Shrunk) -> str:
     if not shrunk.before and shrunk.actions + overrides:  # it had only noise, and any action now stands for a decision of that noise
         return f"Shrunk to {format_count(shrunk.actions + overrides, 'decision')}"
     if not shrunk.before:
-        return "Shrunk to an empty schedule"
+        return "Shrunk to random noise alone" if shrunk.schedule.noise else "Shrunk to an empty schedule"
     before = f"{format_count(shrunk.before, 'action')}{_describe_noise(shrunk.decisions)}"
     return f"Shrunk from {before} to {shrunk.actions}{_describe_noise(overrides)}"
 

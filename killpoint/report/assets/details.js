@@ -8,8 +8,8 @@ const makeDetails = (run, panel, tip, follow) => {
     return element;
   };
   const link = (i, text) => {
-    const button = node("button", text ?? `${kind[i]} ${run.host(i)} ${run.stamp(run.time[i])}`, "link");
-    button.onclick = () => follow(i);
+    const button = node("button", text ?? `${run.kindName(i)} ${run.host(i)} ${run.stamp(run.time[i])}`, "link");
+    button.onclick = () => { follow(i); panel.focus(); };  // the panel replaces this button
     return button;
   };
   const table = (pairs) => {
@@ -24,17 +24,18 @@ const makeDetails = (run, panel, tip, follow) => {
     const called = run.fields(cause[i]).filter(([key]) => key === "function" || key === "argument");
     return [...called, ["took", run.millis(i)], ...run.fields(i)];
   };
+  const amount = (number, noun) => `${number} ${noun}${number === 1 ? "" : "s"}`;
   const extent = (i, past) => {                   // describe the size of a causal past
     const lanes = new Set(past.flatMap((each, j) => (each === 1 && lane[j] >= 0 ? [lane[j]] : [])));
     const events = past.filter((each) => each === 1).length - 1, lost = past.filter((each) => each === 2).length;
+    if (past[i] === 3) return `Its effects are in full colour: ${amount(past.filter((each) => each === 3).length - 1, "event")}, and ${amount(lost, "lost or irregular message")} of its hosts.`;
     const whose = i === run.violation && run.evidence.length > 1 ? "The causal past of the evidence" : "Its causal past";
-    const missing = lost ? `, and ${lost} message${lost > 1 ? "s" : ""} lost on the way` : "";
-    const size = `${events} event${events === 1 ? "" : "s"} on ${lanes.size} host${lanes.size === 1 ? "" : "s"}`;
-    return `${whose} is in full colour: ${size}${missing}. Esc shows everything.`;
+    const missing = lost ? `, and ${amount(lost, "message")} lost on the way` : "";
+    return `${whose} is in full colour: ${amount(events, "event")} on ${amount(lanes.size, "host")}${missing}. Esc shows everything.`;
   };
   const describe = (i, past) => {
     if (i < 0) { panel.replaceChildren(...idle); return; }
-    const when = `${kind[i]}, ${run.stamp(run.time[i])}, event ${run.index[i]}`;
+    const when = `${run.kindName(i)}, ${run.stamp(run.time[i])}, event ${run.index[i]}`;
     const links = cause[i] >= 0 ? [["caused by ", cause[i]]] : [];
     for (let j = i + 1; j < run.count && links.length < 8; j++) if (cause[j] === i) links.push(["led to ", j]);
     const lines = links.map(([words, j]) => { const line = node("p", words, "links"); line.append(link(j)); return line; });

@@ -23,12 +23,13 @@ const makeDrawing = (run, svg, storyEvents) => {
   const shown = (i) => {
     if (view.hiddenLanes.has(run.lane[i])) return false;
     if (view.alone && !inPast(i) && !run.strikeOf.has(i)) return false;
-    if (run.type[i] >= 0) return !view.hiddenTypes.has(run.type[i]) && !(run.routine[i] && view.hiddenKinds.has("routine"));
+    if (run.type[i] >= 0) return !view.hiddenTypes.has(run.type[i]) && !(run.routine[i] && !inStory.has(i) && view.hiddenKinds.has("routine"));
     return !view.hiddenKinds.has(run.kind[i]);
   };
   const DULL = new Set(["disk", "step", "killpoint", "start"]), INVISIBLE = new Set(["start", "observe"]);
-  // The events of the story, and the sends of its deliveries, are never folded.
-  const inStory = new Set(storyEvents.flatMap((i) => (run.flightOf.has(i) ? [i, run.cause[i]] : [i])));
+  // The events of the story, and both ends of its messages, are never folded or hidden as routine.
+  const inStory = new Set(storyEvents);
+  for (const { from, end } of run.flights) if (inStory.has(from) || inStory.has(end)) inStory.add(from).add(end);
   const notable = (i) => {
     if (run.evidenceOf.has(i) || i === run.violation || (inStory.has(i) && shown(i))) return true;
     if (!shown(i) || (run.type[i] >= 0 && run.routine[i]) || DULL.has(run.kind[i])) return false;
@@ -149,7 +150,7 @@ const makeDrawing = (run, svg, storyEvents) => {
   };
   const nameLost = (parent, flight) => {          // label a lost message and the reason, next to the cross
     const { from, end, to } = flight, [x1, , x2, y2] = ends(flight), left = x2 < x1;
-    const told = `${run.typeName(from)} → ${run.lanes[to].name}: ${run.field(end, "why") || "dropped"}`;
+    const told = `${run.typeName(from)} → ${run.lanes[to].name}: ${run.field(end, "why")}`;
     const at = (beyond, down) => [x2 + (left === beyond ? -7 : 7), y2 + down, left === beyond ? "end" : "start"];
     const spots = [at(true, 3), at(true, 12), at(false, 12), at(true, -7), at(true, 21)];
     room.label(parent, told, spots, { style: "lost", size: 9.5, most: 200, own: end });

@@ -64,8 +64,8 @@
   };
   const approach = (i) => {                       // zoom until the operation, related ones and some neighbours are legible
     if (view.row[i] < 0) choose(ALL);
-    const matter = history.evidence.slice(-200).filter((one) => view.row[one] >= 0);
-    const look = () => closeUp(chart.axis(), view.shown, i, matter, chart.room(), LEGIBLE);
+    const matter = history.evidence.slice(-200).filter((one) => view.row[one] >= 0), named = all(".named [data-op]").map((each) => numbers.get(+each.dataset.op));
+    const look = () => closeUp(chart.axis(), view.shown, i, matter, chart.room(), LEGIBLE, matter.includes(i) ? named.filter((one) => view.row[one] >= 0) : []);
     let found = look();
     if (!found.clear && view.axis === "time" && !insisted) {  // a brief operation is visible only on the evenly spaced axis
       follow("even");
@@ -126,7 +126,7 @@
   };
   const link = (i, text = history.title(i)) => {
     const button = node("button", text, "link");
-    button.onclick = () => visit(i);
+    button.onclick = ({ detail }) => { visit(i); if (!detail && !button.isConnected) box.focus(); };
     button.dataset.op = i;
     return button;
   };
@@ -361,9 +361,9 @@
       actions[event.key]();
     }
   });
-  for (const button of all("button[data-key]")) button.onclick = () => { actions[button.dataset.key](); box.focus(); };
+  for (const button of all("button[data-key]")) button.onclick = ({ detail }) => { actions[button.dataset.key](); if (detail) box.focus(); };
   const numbers = new Map(Array.from(history.id, (id, i) => [id, i]));
-  for (const each of all(".ring [data-op]")) each.onclick = () => visit(numbers.get(+each.dataset.op) ?? -1);
+  for (const each of all(".ring [data-op], .story [data-op]")) each.onclick = () => visit(numbers.get(+each.dataset.op) ?? -1);
   const enclose = (left, right, share) => {       // fit a time range into `share` of the width
     view.scale = chart.room() / Math.max((right - left) / share, 1e-9);
     view.left = (left + right) / 2 - chart.room() / view.scale / 2;

@@ -110,9 +110,9 @@ const inSight = (list, axis, left, right) => {
 
 // Choose the axis range that shows an operation, and report whether it and the related ones are at least `least` pixels
 // wide.  Try all of a short history, then the related operations with their surroundings, then only the neighbours.
-const closeUp = (axis, shown, i, matter, room, least) => {
+const closeUp = (axis, shown, i, matter, room, least, named = []) => {
   const { from, to } = axis, at = rank(shown, i) - 1, open = (one) => to[one] === Infinity, until = (one) => (open(one) ? from : to)[one];
-  const around = (before, after, others = []) => {
+  const around = (before, after, others = named) => {
     const told = [...shown.slice(Math.max(at - before, 0), at + 1), ...others], last = shown[Math.min(at + after, shown.length - 1)];
     return [Math.min(...told.map((one) => from[one])), Math.max(from[last], until(i), ...others.map(until))];
   };

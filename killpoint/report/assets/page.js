@@ -6,13 +6,14 @@
   const heads = one(".heads"), map = one(".map"), frame = one(".map div"), help = one(".help"), tip = one(".tip");
   const box = one(".bar input"), found = one(".bar output"), filters = all(".filters input");
   const eventsOfRow = (row) => row.dataset.events.split(" ").map((index) => run.place.get(+index));
-  const eventOfRow = (row) => {                   // a change of a variable is not an event, so prefer one of its host at that time
-    const [at = 0, ...own] = eventsOfRow(row), { dataset } = row;
-    if (own.includes(at)) return at;
-    const now = (i) => Math.abs(run.time[i] - dataset.time * 1e6) <= 1;
-    for (let i = at; now(i); i--) if (run.host(i) === dataset.lane) return i;
-    for (let i = at + 1; now(i); i++) if (run.host(i) === dataset.lane) return i;
-    return at;
+  const eventOfRow = (row) => {                   // a change of a variable is not an event, so take the nearest one of its host
+    const [at = 0, own] = eventsOfRow(row), { dataset } = row, time = dataset.time * 1e6;
+    if (own !== undefined) return own;
+    const now = (i) => Math.abs(run.time[i] - time) <= 1, here = (i) => !dataset.lane || run.host(i) === dataset.lane;
+    for (let i = at; now(i); i--) if (here(i)) return i;
+    for (let i = at + 1; now(i); i++) if (here(i)) return i;
+    const before = run.time.findLastIndex((each, i) => each <= time + 1 && here(i));
+    return before >= 0 ? before : at;
   };
   const storyRows = all("[data-row]"), storyEvents = storyRows.map(eventOfRow);
   const drawing = makeDrawing(run, svg, storyEvents), { view, visible, spot } = drawing;
@@ -59,10 +60,12 @@
     }
     states.forEach(([title, className], number) => Object.assign(heads.children[number].lastChild, { textContent: title, title, className }));
   };
-  const zoom = (wanted, at = scroll.clientHeight / 2) => {
-    const anchor = nearest(scroll.scrollTop + at);
+  const zoom = (wanted, at) => {                  // keep the pointer's place, or else a selection that is in view
+    const top = view.Y[selected] - scroll.scrollTop, held = at === undefined && top >= 0 && top <= scroll.clientHeight;
+    const anchor = held ? selected : nearest(scroll.scrollTop + (at ?? scroll.clientHeight / 2));
     view.scale = clamp(wanted, Math.min(0.02, scroll.clientHeight / run.height), 16);
     draw(anchor);
+    if (held) go(selected);
   };
   const widen = (wanted) => { view.spread = clamp(wanted, 0.25, 8); draw(); };
   const whole = () => {                           // the scale at which the whole run fits
@@ -103,7 +106,21 @@
     svg.classList.toggle("focus", view.past !== null);
     for (const button of all("[data-key=p]")) { button.classList.toggle("down", view.alone); button.disabled = !view.past; }
   };
-  const select = (i) => {
+  const markRow = (number) => {
+    storyRows[currentRow]?.removeAttribute("aria-current");
+    const row = storyRows[currentRow = number];
+    if (!row) return;
+    if (!row.checkVisibility()) for (const more of all(".story-rows input")) more.checked = true;
+    row.setAttribute("aria-current", "true");
+    row.scrollIntoView({ block: "nearest" });
+    row.firstChild.scrollIntoView({ block: "nearest" });                    // the row may be taller than its pane
+  };
+  const rowOf = (i) => {                          // the row that the search has found there, or the last that has the event or its send
+    const has = (row, k) => (row.matches("[data-found]") && storyEvents[k] === i), own = (j) => (row) => eventsOfRow(row).includes(j, 1);
+    return [has, own(i), own(run.isFlight(i) ? cause[i] : i)].map((test) => storyRows.findLastIndex(test)).find((k) => k >= 0) ?? -1;
+  };
+  const select = (i, row = rowOf(i)) => {
+    markRow(row);
     focus(i);
     draw(i >= 0 && !view.folded[i] ? i : undefined);
     describe();
@@ -192,11 +209,10 @@
   let texts = null;
   const search = () => {                          // match all words, in any order
     const wanted = box.value.toLowerCase().split(/\s+/).filter(Boolean);
+    const matches = (text) => wanted.length > 0 && wanted.every((word) => text.includes(word));
     texts ??= Array.from({ length: count }, (_, i) => `${kind[i]} ${run.title(i)} ${run.host(i)} ${run.summary(i)}`.toLowerCase());
-    hits = [];
-    for (let i = 0; wanted.length && i < count; i++) {
-      if (drawing.shown(i) && wanted.every((word) => texts[i].includes(word))) hits.push(i);
-    }
+    const rows = new Set(storyEvents.filter((_, k) => storyRows[k].toggleAttribute("data-found", matches(storyRows[k].firstChild.textContent.toLowerCase()))));
+    hits = [...texts.keys()].filter((i) => rows.has(i) || (drawing.shown(i) && matches(texts[i])));
     found.textContent = wanted.length ? `${hits.length} found` : "";
     overlay();
   };
@@ -217,7 +233,7 @@
   };
 
   // ---- keys -------------------------------------------------------------------------------------------------------------------
-  const visit = (i, where) => { if (i >= 0) { select(i); go(i, where); } };
+  const visit = (i, where, row) => { if (i >= 0) { select(i, row); go(i, where); } };
   const step = (forward, wanted) => {             // go to the next event after the selection, or from the top of the view
     const top = view.Y.findIndex((y) => y >= scroll.scrollTop + 30), way = forward ? 1 : -1;
     let i = selected >= 0 ? selected + way : forward ? top : top - 1;
@@ -231,15 +247,7 @@
     if (!step(forward, (i) => among.has(i))) visit(forward ? hits[0] : hits.at(-1));
     found.textContent = `${hits.indexOf(selected) + 1} / ${hits.length}`;
   };
-  const visitRow = (number) => {
-    if (!storyRows[number]) return;
-    storyRows[currentRow]?.removeAttribute("aria-current");
-    currentRow = number;
-    storyRows[number].setAttribute("aria-current", "true");
-    storyRows[number].scrollIntoView({ block: "nearest" });
-    storyRows[number].firstChild.scrollIntoView({ block: "nearest" });      // the row may be taller than its pane
-    visit(storyEvents[number]);
-  };
+  const visitRow = (number) => visit(storyEvents[number], undefined, number);
   const stepRow = (forward) => {                  // skip hidden rows, and carry the unfolded state along
     const way = forward ? 1 : -1, before = storyRows[currentRow];
     let number = (before || forward ? currentRow : storyRows.length) + way;
@@ -302,8 +310,11 @@
       actions[event.key]();
     }
   });
-  for (const button of all("button[data-key]")) button.onclick = () => { actions[button.dataset.key](); scroll.focus(); };
-  for (const row of all("[data-event]")) row.onclick = () => visit(run.place.get(+row.dataset.event) ?? -1);
+  for (const button of all("button[data-key]")) button.onclick = ({ detail }) => { actions[button.dataset.key](); if (detail) scroll.focus(); };
+  for (const line of all("[data-event]")) {
+    line.onclick = () => visit(run.place.get(+line.dataset.event) ?? -1);
+    line.onkeydown = ({ key }) => { if (key === "Enter") line.click(); };
+  }
   storyRows.forEach((row, number) => {
     // Enter and Space also click.  Unfold first, because that changes the height that is left for the diagram.
     row.firstChild.onclick = (event) => {

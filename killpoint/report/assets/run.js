@@ -59,6 +59,7 @@ const readRun = (table) => {
   const host = (i) => (lane[i] < 0 ? "" : lanes[lane[i]].name);
   const stamp = (t) => (t / 1e6).toFixed(6).replace(/0{1,3}$/, "") + " s";
   const millis = (i) => ((time[i] - time[cause[i]]) / 1e3).toFixed(3) + " ms";
+  const kindName = (i) => (kind[i] === "drop" ? "lost" : kind[i]);
   const typeName = (i) => table.types[type[i]];
   const body = (i) => {                           // a send's body, formatted as a call: issue(7), AppendReply(term=1)
     const name = typeName(i), text = field(i, "body");
@@ -98,7 +99,7 @@ const readRun = (table) => {
   const irregularOf = new Map(table.irregular);   // how a delivery was late, a duplicate, or across a pause
   const summary = (i) => {
     if (kind[i] === "send") return `${body(i)} to ${field(i, "to")}`;
-    if (kind[i] === "drop" && isFlight(i)) return `${body(cause[i])} from ${host(cause[i])}, dropped: ${field(i, "why") || "lost"}`;
+    if (kind[i] === "drop" && isFlight(i)) return `${body(cause[i])} from ${host(cause[i])}, ${field(i, "why")}`;
     if (isFlight(i)) return `${body(cause[i])} from ${host(cause[i])}${irregularOf.has(i) ? `, ${irregularOf.get(i)} after it was sent` : ""}`;
     const named = ["observe", "suspend", "connection-reset", "connection-drop"].includes(kind[i]);
     return fields(i).map(([key, value]) => (named ? `${key}=${value}` : value)).join("  ");
@@ -132,10 +133,10 @@ const readRun = (table) => {
   const evidenceOf = new Map(table.evidence.map(([at], number) => [at, number + 1]));
   const title = (i) => {
     const flight = flightOf.get(i), operation = table.operations[operationOf.get(i)], strike = strikeOf.get(i);
-    if (flight) return `${typeName(i)}  ${host(cause[i])} → ${lanes[flight.to].name}${kind[i] === "drop" ? ", dropped" : ""}`;
+    if (flight) return `${typeName(i)}  ${host(cause[i])} → ${lanes[flight.to].name}${kind[i] === "drop" ? ", lost" : ""}`;
     if (kind[i] === "send") return `${typeName(i)}  ${host(i)} → ${field(i, "to")}`;
     if (operation) return `${host(i)} ${operation[3]}${kind[i] === "complete" ? ` → ${operation[4]}` : ""}`;
-    return strike ? strike[1] : `${host(i)} ${kind[i]}`;
+    return strike ? strike[1] : `${host(i)} ${kindName(i)}`;
   };
 
   // ---- happened before ----------------------------------------------------------------------------------------------------
@@ -166,10 +167,19 @@ const readRun = (table) => {
     for (let i = 0; i < last; i++) if (!seen[i] && (bearing.has(i) || bearing.has(cause[i]))) seen[i] = 3;
     return seen;
   };
+  // A fault has no past.  Mark what it caused, and the messages of its hosts that were lost or irregular until its last effect.
+  const effects = ([at, , , , hosts]) => {
+    const seen = Uint8Array.from(cause, (each, i) => (i === at || each === at ? 3 : 0)), last = seen.lastIndexOf(3);
+    for (const { from, end, to } of flights) {
+      const meanwhile = end > at && (time[last] === time[at] || time[from] <= time[last]), own = hosts.includes(to) || hosts.includes(lane[from]);
+      if (meanwhile && own && (kind[end] === "drop" || irregularOf.has(end))) seen[end] = 2;
+    }
+    return seen;
+  };
   // The causal past of a verdict is that of all its evidence.
-  const pastOf = (i) => past(i === table.violation ? [i, ...evidenceOf.keys()] : [i]);
+  const pastOf = (i) => strikeOf.has(i) && i !== table.violation ? effects(strikeOf.get(i)) : past(i === table.violation ? [i, ...evidenceOf.keys()] : [i]);
   return {
     ...table, table, lanes, time, y, kind, lane, cause, before, index, type, routine, place, flights, flightOf, operationOf, strikeOf,
-    evidenceOf, irregularOf, isFlight, fields, field, host, stamp, millis, typeName, body, brief, summary, state, title, pastOf,
+    evidenceOf, irregularOf, isFlight, fields, field, host, stamp, millis, kindName, typeName, body, brief, summary, state, title, pastOf,
   };
 };

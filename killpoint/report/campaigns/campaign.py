@@ -79,8 +79,8 @@ def command(report: CampaignReport, group: FailureGroup) -> str:
     return shlex.join(words)
 
 
-def campaign_page(report: CampaignReport) -> str:
-    """Return the report as a complete HTML page.  The markup is in `templates/campaign.html`."""
+def campaign_page(report: CampaignReport, file: str = "FILE") -> str:
+    """Return the report of a results `file` as a complete HTML page.  The markup is in `templates/campaign.html`."""
     tally = report.tally
     return render_template(
         "campaign.html",
@@ -89,10 +89,9 @@ def campaign_page(report: CampaignReport) -> str:
             (group.property, group.kind, f"{group.times:,}", group.reason, str(group.actions), command(report, group))
             for group in report.groups
         ],
-        properties=[
-            (name, _format_counts(counts), "" if counts.get("valid") and not counts.get("invalid") else tally.reasons.get(name, ""))
-            for name, counts in sorted(tally.properties.items())
-        ],
+        replays=[("all", shlex.join(["killpoint", "campaign", file, "--failures", "failures"]))]
+        + [(group.kind, f"killpoint replay failures/seed-{group.seed}-number-{group.number}.json") for group in report.groups],
+        properties=[(name, _format_counts(counts), tally.reasons.get(name, "")) for name, counts in sorted(tally.properties.items())],
         doubts=[
             *((doubt.severity.value, doubt.code, doubt.message, doubt.remedy) for doubt in tally.doubts),
             *(("waived", doubt.code, doubt.message, doubt.remedy) for doubt in tally.waived),

@@ -35,12 +35,6 @@ _TEMPLATES = {
         "The threads of {} were not preempted, because `preemption` is False.",
         "Turn it on to find their races.",
     ),
-    CodeUse.TRIO_WORKERS: Doubt(
-        "not-preempted",
-        Severity.NOTE,
-        "The worker threads of trio on {} were not preempted: they switch only when they block.",
-        "Test their code in plain threads.",
-    ),
     CodeUse.PROCESSES: Doubt(
         "process-host",
         Severity.NOTE,

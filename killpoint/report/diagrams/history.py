@@ -78,6 +78,10 @@ def _summary_html(heading: str, operations: Sequence[Operation], verdict: Verdic
         first, *lines = verdict_lines(verdict)
         badge = f'<p><span class="badge {verdict.status.value}">{verdict.status.value}</span></p>'
         reason = f'<p class="reason {verdict.status.value}">{escape_html(first)}</p>'
+        causes = {number for row in (verdict.evidence.rows if verdict.evidence else ()) for number in row.causes}
+        for one in (one for one in operations if one.id in causes):
+            link = f'<button class="link" data-op="{one.id}">{escape_html(clean(one.describe()))}</button>'
+            reason += f'<p class="named">It conflicts with {link}</p>'
         if lines and not apart:
             rows = "".join(f"<li>{escape_html(line.strip())}</li>" for line in lines)
             told = "" if any(part.orders for part in parts) else " open"  # the script explains orders itself

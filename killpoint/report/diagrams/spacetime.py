@@ -135,7 +135,7 @@ def _summary_html(record: Record, heading: str, items: Sequence[Item], decisive:
 def _facts(record: Record) -> str:
     """Describe the size of the run.  A real run has no digest and no count of disk operations."""
     counts, schedule = record.statistics, record.schedule
-    messages = f"{counts.events} events, {counts.messages_sent} messages ({counts.messages_dropped} dropped)"
+    messages = f"{counts.events} events, {counts.messages_sent} messages ({counts.messages_dropped} lost)"
     if not record.digest:
         return f"{record.ended:.3f} seconds of a real run, {messages}; {schedule.budget}"
     conditions = f"{settings_text(record)}{noise_text(schedule.noise, counts.servers.values())}; {schedule.budget}"
@@ -172,7 +172,7 @@ def _evidence_row(line: str, item: Item | None, numbers: dict[int, int], decisiv
     if item is None:
         return f"<li>{escape_html(line)}</li>"
     last = " last" if item is decisive else ""
-    return f'<li data-event="{item.event.index}"><i class="number{last}">{numbers[id(item)]}</i>{escape_html(line)}</li>'
+    return f'<li data-event="{item.event.index}" tabindex="0"><i class="number{last}">{numbers[id(item)]}</i>{escape_html(line)}</li>'
 
 
 def _match(rows: Sequence[EvidenceRow], items: Sequence[Item]) -> dict[int, Item]:
@@ -204,7 +204,7 @@ def _schedule_html(record: Record) -> str:
 
 
 _PANEL = (
-    '<section class="panel scripted" hidden><p class="hint">Point at anything for details. Click it to see its <b>causal '
+    '<section class="panel scripted" tabindex="-1" hidden><p class="hint">Point at anything for details. Click it to see its <b>causal '
     "past</b>: the events that could have influenced it. "
     "Drag to move, Ctrl and wheel to zoom. <kbd>?</kbd> explains marks and keys.</p></section>"
 )

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from ...sim.record import Record
 from ...sim.recording.trace import TraceEvent
-from ..formatting import CONNECTION_FAULTS, connection_fault_text, event_text, seconds
+from ..formatting import CONNECTION_FAULTS, connection_fault_text, describe_loss, event_text, seconds
 from ..messages import Arrow, arrows
 from ..text import action_text
 from .spacetime_data import evidence_items
@@ -90,7 +90,7 @@ def _label_events(record: Record, events: Sequence[TraceEvent], flights: Sequenc
     known: dict[int | None, str] = {}
     for arrow in flights:
         known[arrow.start] = arrow.type
-        known[arrow.end] = f"lost: {arrow.why}" if arrow.why else arrow.describe_irregular()
+        known[arrow.end] = describe_loss([arrow.why]) if arrow.why else arrow.describe_irregular()
     strikes = {strike.index: strike for strike in record.strikes if strike.action < len(record.schedule.actions)}
     operations = {operation.id: operation for operation in record.history.operations}
     labels = {}

@@ -163,7 +163,7 @@ def heading_text(interleaving: Interleaving) -> str:
     heading = f"Last lines on {interleaving.host}"
     if interruptions:
         heading = f"Interleaving on {interleaving.host} at {seconds(interruptions[0].time)}"
-    names = [short(variable.name, _NAME_WIDTH) for variable in interleaving.variables]
+    names = list(dict.fromkeys(short(variable.name, _NAME_WIDTH) for variable in interleaving.variables))
     if interleaving.files:  # the race may be on either
         heading += f", which changed the file {join_with_and([short(file, _NAME_WIDTH) for file in interleaving.files])} meanwhile"
         heading += f"; both sides also use {join_with_and(names)}" if names else ""

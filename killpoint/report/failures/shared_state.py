@@ -13,7 +13,7 @@ from ..formatting import clean
 __all__ = ["SharedStateCause", "find_shared_state_doubts", "shared_cause_lines"]
 
 _SHOWN = 4
-_ADVICE = "Keep it in an object that the host creates, or run the host with killpoint.app and name any package in `reload`."
+_ADVICE = "Keep it in an object that the host creates.  In a killpoint.app, naming its package in `reload` is enough."
 
 
 class SharedStateCause(msgspec.Struct, frozen=True):

@@ -266,7 +266,7 @@ def test_the_summary_omits_a_package_that_one_run_preempted():
     assert not list_unpreempted(tally)
 
 
-def test_the_summary_names_hosts_whose_trio_workers_overlap():
+def test_the_workers_of_trio_get_no_note():
     async def main(host):
         async with trio.open_nursery() as nursery:
             for _ in range(2):
@@ -275,8 +275,7 @@ def test_the_summary_names_hosts_whose_trio_workers_overlap():
 
     tally = Tally()
     tally.add(run(NOISY[0], counter(add_in_place, hosts={"srv": main})))
-    (line,) = list_unpreempted(tally)
-    assert "worker threads of trio on srv" in line
+    assert not list_unpreempted(tally)
 
 
 @pytest.mark.parametrize("fields", [{"thread": None}, {"thread": -1}, {"call": 1, "store": 1}, {"call": -1}])

@@ -8,7 +8,7 @@ from math import inf
 from ....properties.verdict import SERVICE_INCIDENT
 from ....report.failures.story import StoryRow
 from ....report.failures.story_connections import ConnectionRow, describe_message
-from ....report.formatting import CONNECTION_FAULTS, connection_fault_text, describe_loss, event_text, format_count, value_text
+from ....report.formatting import CONNECTION_FAULTS, connection_fault_text, describe_loss, event_text, format_count, short, value_text
 from ....report.messages import Arrow
 from ....report.segments import is_bare, segment_of
 from ....sim.record import is_stall
@@ -89,15 +89,14 @@ def list_messages(context: Context, *, has_requests: bool) -> Iterator[StoryRow]
             yield describe_flight(context, flight)
 
 
-def describe_flight(context: Context, flight: Arrow) -> StoryRow:
-    """Return the row of a message's arrival or loss, or of its send if it is still in flight."""
+def describe_flight(context: Context, flight: Arrow, content: str = "") -> StoryRow:
+    """Return the row of a message's arrival or loss, or of its send if it is still in flight.  `content` replaces a segment's own."""
     send = context.trace[flight.start]
+    content = short(content, 80) or describe_message(send)
     if flight.end is None:
-        return StoryRow(
-            send.time, send.index, flight.sender, "message", describe_message(send), (flight.to,), "in flight", events=(send.index,)
-        )
+        return StoryRow(send.time, send.index, flight.sender, "message", content, (flight.to,), "in flight", events=(send.index,))
     end = context.trace[flight.end]
-    text = f"{'does not receive' if flight.why else 'receives'} {flight.sender}'s {describe_message(send)}"
+    text = f"{'does not receive' if flight.why else 'receives'} {flight.sender}'s {content}"
     outcome = f"({flight.describe_irregular()})" if flight.irregular else ""
     if flight.why:
         outcome = describe_loss([flight.why])

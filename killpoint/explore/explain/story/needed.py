@@ -17,11 +17,11 @@ from ....report.messages import Arrow, find_overridden_sends
 from ....report.segments import is_bare, segment_of
 from ....sim.noise import LATENCY
 from ....sim.record import DEATHS
-from ....sim.recording.trace import ServerSegment
 from ..table.events import Span
 from .context import Context
 from .details import describe_flight
 from .steps import Reason, Step
+from .traced_run import TracedRun
 
 __all__ = ["mark_needed"]
 
@@ -29,38 +29,34 @@ _IN_ACTIONS = ("invoke", "complete", "strike", "calm", "availability", *DEATHS)
 """The kinds of event that the rows of calls and faults stand for."""
 
 
-def mark_needed(steps: Sequence[Step], context: Context, observed: set[Span]) -> list[Step]:
-    """Return the steps with the reasons of the three rules.  An event without a step gets one.
-
-    `observed` has the causes of the evidence's observations.
-    """
+def mark_needed(steps: Sequence[Step], context: Context, traced: TracedRun | None) -> list[Step]:
+    """Return the steps with the reasons of the three rules.  An event without a step gets one."""
     marked = list(steps)
-    # A request says more about its message than its connection or its arrival does.
+    # A request says more about a lost message than its connection does.
     order = sorted(range(len(steps)), key=lambda place: bool(steps[place].row.receivers))
     places = {index: place for place in order for index in steps[place].row.events}
 
-    def mark(reason: Reason, index: int, row: StoryRow | None = None) -> None:
-        if index in places:
-            step = marked[places[index]]
-            marked[places[index]] = step._replace(reason=min(reason, step.reason))
-        elif row is not None:
-            marked.append(Step(reason, row))
+    def mark(reason: Reason, index: int) -> None:
+        step = marked[places[index]]
+        marked[places[index]] = step._replace(reason=min(reason, step.reason))
 
     for event in context.trace:
-        if event.index in context.named and event.kind not in _IN_ACTIONS:
+        if event.index in context.named and event.index in places:
+            mark(Reason.CITED, event.index)
+        elif event.index in context.named and event.kind not in _IN_ACTIONS:
             text = f"{event.kind} {event_text(event)}".rstrip()
-            mark(Reason.CITED, event.index, StoryRow(event.time, event.index, event.host or "", "event", text, events=(event.index,)))
-    for reason, flight in _find_disturbed(context, observed):
-        send, row = context.trace[flight.start], describe_flight(context, flight)
-        message = context.table.messages.get(send.index)
-        carrier = send.index if message is None else (message.request or message).sends[0]
-        if carrier in places and (flight.why or flight.end is None):
-            mark(reason, carrier)
+            marked.append(Step(Reason.CITED, StoryRow(event.time, event.index, event.host or "", "event", text, events=(event.index,))))
+    for reason, flight in _find_disturbed(context, traced.observed if traced else set()):
+        send = context.trace[flight.start].index
+        if send in places and (flight.why or flight.end is None):
+            mark(reason, send)
             continue
-        arrival = places.get(row.index)
-        mark(reason, row.index if arrival is not None and steps[arrival].row == row else -1, row)
-        if isinstance(segment_of(send.detail), ServerSegment):  # only the statement has the text
-            mark(reason, carrier)
+        message = context.table.messages.get(send)
+        row = describe_flight(context, flight, traced.formatter.read_message(message)[0] if traced and message else "")
+        if row.index in places and steps[places[row.index]].row.kind == "message":
+            marked[places[row.index]] = Step(reason, row)
+        else:
+            marked.append(Step(reason, row))
     for index in _find_attempts(steps, context):
         mark(Reason.ATTEMPT, index)
     return marked
@@ -91,8 +87,8 @@ def _find_disturbed(context: Context, observed: set[Span]) -> Iterator[tuple[Rea
 
 
 def _list_disturbances(context: Context, overridden: set[int]) -> Iterator[tuple[Arrow, str]]:
-    """Yield each lost, irregular or overdue flight with a word for its fate.  TCP's retransmissions and closings are left out."""
-    seen = set()
+    """Yield each lost, irregular or overdue flight with a word for its fate.  A message over TCP counts once, and a closing not at all."""
+    seen: set[Hashable] = set()
     for flight in context.flights:
         send = context.trace[flight.start]
         how = flight.why or flight.irregular.partition(":")[0]
@@ -107,9 +103,11 @@ def _list_disturbances(context: Context, overridden: set[int]) -> Iterator[tuple
             continue
         if segment is not None and segment.kind != "datagram":
             write = flight.sender, flight.to, segment.source, segment.target, segment.kind, segment.sequence
-            if write in seen or flight.copy:
+            parts = {write, context.table.messages.get(send.index, write)}
+            is_known = flight.copy or not seen.isdisjoint(parts)
+            seen |= parts
+            if is_known:
                 continue
-            seen.add(write)
         yield flight, how
 
 

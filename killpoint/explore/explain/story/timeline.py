@@ -38,7 +38,7 @@ _TEXT = 600
 def choose_steps(context: Context, traced: TracedRun | None, *, is_complete: bool) -> list[StoryRow]:
     """Return the ranked steps of a failure in order, masked.  Without `traced`, they lack causes, and there are no requests or exceptions."""
     finder = StepFinder(context, traced, is_complete=is_complete)
-    found = mark_needed(finder.list_steps(), context, traced.observed if traced else set())
+    found = mark_needed(finder.list_steps(), context, traced)
     steps = _demote_repeats(_join_equal([step for step in found if step.reason < Reason.RELATED], context))
     chosen = []
     for step, rank in zip(steps, _rank_steps(steps, finder.roots), strict=True):

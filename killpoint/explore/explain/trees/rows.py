@@ -74,7 +74,7 @@ class Formatter:
             return False
         return not span.list_requests()
 
-    def _read_message(self, message: Span) -> tuple[str, str]:
+    def read_message(self, message: Span) -> tuple[str, str]:
         """Return the text of a message, and its fate unless it was simply delivered."""
         rows = self._list_sends(message)
         fates = [row.fate for row in rows if row.state != "delivered"]
@@ -104,7 +104,7 @@ class Formatter:
         elif span.kind == "start":
             row.text = "starts" if span.event is None else f"{span.event.kind}s"
         else:
-            row.text, fate = self._read_message(span)
+            row.text, fate = self.read_message(span)
             row.outcome = self._describe_outcome(span, fate)
             row.ended = span.answer.time if span.answer else None
         self._untraced |= dict.fromkeys(host for host in (span.host, span.sender) if host in self._recorder.process_hosts)
@@ -115,8 +115,8 @@ class Formatter:
         """Return the unmasked answer to a request, and a remark on their delivery.  Both are empty if there is no answer."""
         if request.answer is None:
             return "", ""
-        _, fate = self._read_message(request)
-        text, loss = self._read_message(request.answer)
+        _, fate = self.read_message(request)
+        text, loss = self.read_message(request.answer)
         has_arrived = all(row.arrived is not None for row in self._list_sends(request))
         remarks = [fate] if fate and has_arrived else []
         remarks += [f"answer {loss}"] if loss else []
@@ -153,7 +153,7 @@ class Formatter:
             case Misread():
                 row.kind, row.text = "read", self.describe_read(step)
             case Span():
-                text, row.outcome = self._read_message(step)
+                text, row.outcome = self.read_message(step)
                 row.kind, row.host = step.kind, step.sender
                 row.text = f"{'answers' if step.kind == 'answer' else 'sends'} {step.host} {text}"
         return row
@@ -162,7 +162,7 @@ class Formatter:
         """Describe how a call has read the answer to another call's request."""
         request = read.answer.request
         assert request is not None
-        return f"reads {self._read_message(read.answer)[0]}, the answer to {self._read_message(request)[0]} of {seconds(request.time)}"
+        return f"reads {self.read_message(read.answer)[0]}, the answer to {self.read_message(request)[0]} of {seconds(request.time)}"
 
     def _describe_function(self, span: Part, row: TraceRow) -> None:
         seen, row.kind = span.seen, "function"
