@@ -46,14 +46,7 @@ class TypedLine(str):
 
 
 def type_line(
-    text: str,
-    kind: RowKind = "text",
-    operation: int | None = None,
-    *,
-    event: int | None = None,
-    refusal: str = "",
-    file: str = "",
-    causes: tuple[int, ...] = (),
+    text: str, kind: RowKind = "text", operation: int | None = None, *, event: int | None = None, refusal: str = "", file: str = ""
 ) -> TypedLine:
     """Return a line for `Evidence.lines` that is about the `operation` with this id, or the `event` with this index.
 

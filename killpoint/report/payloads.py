@@ -1,6 +1,6 @@
 """Guess what the data of a TCP segment or UDP datagram says, without knowing the program's protocol.
 
-The forms are tried in this order: HTTP/1, the Redis protocol, JSON, MessagePack, pickle and plain text.  Length prefixes are skipped.
+The forms are tried in this order: MQTT, HTTP/1, the Redis protocol, JSON, MessagePack, pickle and plain text.  Length prefixes are skipped.
 Other data is shown in hexadecimal.  A pickle is only scanned for its strings and numbers, and never loaded.
 """
 
@@ -37,6 +37,22 @@ _ID_IN_PATH = re.compile(r"/(?!v\d+(?:/|$))[^/]*\d[^/]*")
 _REDIS_ARRAY = re.compile(r"\*\d+\r\n\$\d+\r\n")
 _REDIS_LENGTH = re.compile(r"[*$]\d+\r\n")
 _DECIMAL_PREFIX = re.compile(rb"\d{1,10}[:\n ]?(?=[\[{])")
+_MQTT = {
+    0x10: "CONNECT",
+    0x20: "CONNACK",
+    0x40: "PUBACK",
+    0x50: "PUBREC",
+    0x62: "PUBREL",
+    0x70: "PUBCOMP",
+    0x82: "SUBSCRIBE",
+    0x90: "SUBACK",
+}
+_MQTT |= {0xA2: "UNSUBSCRIBE", 0xB0: "UNSUBACK", 0xC0: "PINGREQ", 0xD0: "PINGRESP", 0xE0: "DISCONNECT"}
+_MQTT |= dict.fromkeys((0x30, 0x31, 0x32, 0x33, 0x34, 0x35, 0x3A, 0x3B, 0x3C, 0x3D), "PUBLISH")
+"""The packets of MQTT by their first byte, which includes the flags."""
+_MQTT_HEADER = re.compile(rb"(?s).([\x80-\xff]{0,3}[\0-\x7f])")
+_LONGEST_ACK = 8
+"""A longer acknowledgement is more likely text, whose second character happens to be its length."""
 _SHOWN_BYTES = 16
 _BYTE_ORDERS: tuple[Literal["big", "little"], ...] = "big", "little"
 
@@ -78,7 +94,7 @@ def strip_interim(data: bytes) -> bytes:
 
 @lru_cache(maxsize=4096)
 def _decode(data: bytes) -> Payload | None:
-    return _read_frames(data) or _read_message(strip_interim(data) or data)
+    return _read_mqtt(data) or _read_frames(data) or _read_message(strip_interim(data) or data)
 
 
 def _read_frames(data: bytes) -> Payload | None:
@@ -99,6 +115,33 @@ def _read_frames(data: bytes) -> Payload | None:
             text = "; ".join(frame.text for frame in frames) + ("; ..." if is_cut else "")
             return Payload(frames[0].name, text, tuple(field for frame in frames for field in frame.fields), complete=not is_cut)
     return None
+
+
+def _read_mqtt(data: bytes) -> Payload | None:
+    """Read MQTT packets whose lengths fill the data exactly.  A CONNECT shows only its name, because it may hold a password."""
+    packets = []
+    while data:
+        header, name = _MQTT_HEADER.match(data), _MQTT.get(data[0])
+        if header is None or name is None:
+            return None
+        end = header.end() + sum((byte & 0x7F) << 7 * place for place, byte in enumerate(header[1]))
+        body, qos = data[header.end() : end], data[0] >> 1 & 3
+        number = int.from_bytes(body[:2])
+        fields: list[tuple[str, Any]] = [] if name in ("CONNECT", "CONNACK", "DISCONNECT") or not body else [("id", number)]
+        if name == "PUBLISH":
+            topic, rest = body[2 : 2 + number], body[2 + number :]
+            fields = [("qos", qos), ("id", int.from_bytes(rest[:2]))] if qos else []
+            fields = [("", topic.decode(errors="replace")), *fields, ("", rest[2 * bool(qos) :])]
+        starts_with_string = name in ("CONNECT", "PUBLISH")
+        if end > len(data) or (starts_with_string and not 0 < number <= len(body) - 2) or (not body and data[0] < 0xC0):
+            return None
+        if (name == "CONNECT" and body[2:4] != b"MQ") or (
+            not starts_with_string and not name.endswith("SUBSCRIBE") and len(body) > _LONGEST_ACK
+        ):
+            return None
+        packets.append(_describe_call(name, fields))
+        data = data[end:]
+    return packets[0]._replace(text="; ".join(each.text for each in packets)) if packets else None
 
 
 def _read_message(data: bytes) -> Payload | None:

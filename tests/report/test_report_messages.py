@@ -67,6 +67,15 @@ def test_a_message_after_a_client_request_is_not_routine() -> None:
     ]
 
 
+def test_the_answer_to_a_new_message_is_not_routine() -> None:
+    trace: list[TraceEvent] = []
+    for number, claim in enumerate(("a", "b", "b", "b")):
+        for sender, to, body in ("thief", "n1", ("submit", claim)), ("n1", "thief", ("issued", number)):
+            trace.append(TraceEvent(len(trace), 0.0, "send", sender, None, {"to": to, "body": body}))
+            trace.append(TraceEvent(len(trace), 0.0, "deliver", to, len(trace) - 1, {"sender": sender, "body": body}))
+    assert [arrow.routine for arrow in arrows(trace) if arrow.sender == "n1"] == [False, False, True, True]
+
+
 def test_repetition_is_per_link() -> None:
     trace = [
         TraceEvent(0, 0.0, "send", "n1", None, {"to": "n2", "body": "tick"}),

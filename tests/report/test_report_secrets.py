@@ -336,6 +336,29 @@ def test_the_first_notice_of_a_failure_is_masked(monkeypatch, tmp_path):
     assert SECRET not in notice
 
 
+@pytest.mark.parametrize(
+    ("value", "shown"), [("zq8v-lw31", "('...', 'k1')"), (b"zq8v-lw31", "(b'...', 'k1')"), ("short", "('short', 'k1')")]
+)
+def test_the_first_notice_leaves_out_strings_that_the_report_may_mask(value, shown, tmp_path):
+    async def log_in(_host):
+        raise PermissionError(f"c1's pair {(value, 'k1')} was refused")
+
+    record = run(killpoint.Schedule("login", 0, ()), type("Login", (killpoint.Scenario,), {"hosts": {"a": log_in}}))
+    notice = " ".join(format_saved_notice(tmp_path / "a.json", record).split())
+    assert f"c1's pair {shown} was refused" in notice
+    assert "zq8v" not in notice
+
+
+def test_the_id_of_a_secret_key_and_the_name_of_a_module_are_public():
+    from killpoint.properties._secrets.masking import mask
+    from killpoint.report.value_secrets import note_named_secrets
+
+    note_named_secrets({"kid": "2520ebc5", "seed": "7d1f0aa9c3"}, "secret")
+    note_named_secrets("importlib.machinery", "token")
+    assert mask("2520ebc5 token='importlib.machinery'") == "2520ebc5 token='importlib.machinery'"
+    assert "7d1f0aa9c3" not in mask("7d1f0aa9c3")
+
+
 def test_only_the_private_member_of_a_json_web_key_is_masked():
     from killpoint.properties._secrets.masking import mask
 

@@ -21,7 +21,7 @@ from killpoint.properties.verdict import Evidence, Status, Verdict, link_events
 from killpoint.report.diagrams import spacetime
 from killpoint.report.diagrams.spacetime import MissingTraceError, spacetime_fragment, spacetime_html
 from killpoint.report.diagrams.spacetime_data import SpacetimeTable
-from killpoint.report.formatting import value_text
+from killpoint.report.formatting import describe_loss, value_text
 from killpoint.report.text import run_lines
 from killpoint.sim.record import Record, Statistics
 from killpoint.sim.recording.trace import TraceEvent
@@ -193,6 +193,7 @@ def test_the_table_gives_back_every_event_with_its_time_host_cause_and_details()
         assert (clock, kind, host, cause) == (round(event.time * 1e6), event.kind, event.host or "", event.cause)
         skipped = ("sender", "body", "sent") if kind in ("deliver", "drop") else ()
         shown = {key: value_text(value) for key, value in event.detail.items() if key not in skipped and value not in (None, "")}
+        shown |= {"why": describe_loss([shown["why"]])} if kind == "drop" else {}
         assert said | {"what became of it": ""} == shown | {"what became of it": ""}
     assert all("injected" in said["what became of it"] for *_, said in rows if "what became of it" in said)
     assert sum("what became of it" in said for *_, said in rows) == sum(strike.struck for strike in RECORD.strikes)

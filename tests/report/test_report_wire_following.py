@@ -16,6 +16,7 @@ from killpoint import Call, Scenario, Schedule, operation, unique
 from killpoint.explore.explain.items import Items
 from killpoint.explore.explain.story import build_story
 from killpoint.explore.explain.story.context import Context
+from killpoint.sim.schedule import Schedule
 from killpoint.explore.explain.story.timeline import choose_steps
 from killpoint.explore.explain.table.events import Table
 from killpoint.properties import NoDuplicates
@@ -73,6 +74,7 @@ def test_the_last_write_of_a_lost_item_ranks_first():
     for verb in "SADD", "SREM", "SADD", "RPUSH", "SREM", "SISMEMBER":
         wire.ask("a", command(verb, "due", "job-1"), b":1\r\n")
     record = SimpleNamespace(trace=wire.events, failure=None, history=SimpleNamespace(operations=[]), strikes=(), logs=())
+    record.schedule = Schedule("wire", 0, ())
     context = Context(record, wire.events, frozenset(), Items(("job-1",), lost=("job-1",)), Table())
     steps = choose_steps(context, None, is_complete=False)
     assert [row.text for row in steps if row.rank == 1] == ["SREM due job-1"]

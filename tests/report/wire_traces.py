@@ -12,6 +12,7 @@ from killpoint.properties.verdict import Evidence, FailedVerdict, Status
 from killpoint.report.failures.story import Story
 from killpoint.report.wire import build_statement_report, label_server_traffic
 from killpoint.sim.recording.trace import ServerSegment, TraceEvent
+from killpoint.sim.schedule import Schedule
 
 
 def pack(kind, *fields):
@@ -94,6 +95,7 @@ class Wire:
 
     def report(self, limit=None):
         record = SimpleNamespace(trace=self.events, failure=self.failure, history=self.history, strikes=(), logs=())
+        record.schedule = Schedule("wire", 0, ())
         if self.failure is None:
             return build_statement_report(record, limit)
         named = frozenset(call.completed for call in self.history.operations)

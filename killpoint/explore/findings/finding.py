@@ -19,6 +19,7 @@ end with a larger schedule, but a busy one does not (`support/time_limits.py`). 
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from pathlib import Path
@@ -87,6 +88,8 @@ Each save waits for the disk, which can take longer than a run.  The value is a 
 
 _NAME_WIDTH, _DOUBT_WIDTH, _REASON_WIDTH = 100, 200, 300
 """The most characters of each part of a notice.  These texts come from the user's code, and can have any length."""
+_LONG_STRING = re.compile(r"""(?:(?<!\w)|(?<=\bb))(['"])(?![,:)\]} ])(?:(?!\1)[^\\]|\\.){6,}\1""")
+"""A string that a notice leaves out.  Only the traced run of the report shows whether the program keeps it as a secret."""
 
 
 class Finding(msgspec.Struct, frozen=True):
@@ -279,7 +282,8 @@ def format_saved_notice(path: Path | None, record: Record | None = None) -> str:
         return notice
     note_run_secrets(record)  # so that `clean` can mask a secret that the reason quotes
     reason = f"    {clean(record.failure.signature[0], _NAME_WIDTH)}: {clean(record.failure.reason, _REASON_WIDTH)}"
-    return "\n".join([notice, *wrap_lines([reason, *list_crash_cause(record)])])
+    lines = [_LONG_STRING.sub("\\1...\\1", line) for line in (reason, *list_crash_cause(record))]
+    return "\n".join([notice, *wrap_lines(lines)])
 
 
 def shrink_and_save(

@@ -112,7 +112,7 @@ const inSight = (list, axis, left, right) => {
 // wide.  Try all of a short history, then the related operations with their surroundings, then only the neighbours.
 const closeUp = (axis, shown, i, matter, room, least, named = []) => {
   const { from, to } = axis, at = rank(shown, i) - 1, open = (one) => to[one] === Infinity, until = (one) => (open(one) ? from : to)[one];
-  const around = (before, after, others = named) => {
+  const around = (before, after, others = []) => {
     const told = [...shown.slice(Math.max(at - before, 0), at + 1), ...others], last = shown[Math.min(at + after, shown.length - 1)];
     return [Math.min(...told.map((one) => from[one])), Math.max(from[last], until(i), ...others.map(until))];
   };
@@ -120,7 +120,7 @@ const closeUp = (axis, shown, i, matter, room, least, named = []) => {
     const outside = one !== i && (from[one] < left || to[one] > right);
     return outside || open(one) || (to[one] - from[one]) * room >= least * (right - left);
   });
-  const stretches = [around(18, 9, matter), around(6, 3, matter), around(18, 9), around(12, 6), around(8, 4), around(5, 2)];
+  const stretches = [around(18, 9, matter), around(6, 3, matter), ...[[18, 9, named], [5, 2, named], [18, 9], [12, 6], [8, 4], [5, 2]].filter(([, , some]) => some?.length !== 0).map((sizes) => around(...sizes))];
   if (shown.length <= 60) stretches.unshift([0, axis.end]);
   const found = stretches.find(clear);
   return { stretch: found ?? stretches.at(-1), clear: found !== undefined };

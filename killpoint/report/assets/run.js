@@ -167,11 +167,13 @@ const readRun = (table) => {
     for (let i = 0; i < last; i++) if (!seen[i] && (bearing.has(i) || bearing.has(cause[i]))) seen[i] = 3;
     return seen;
   };
-  // A fault has no past.  Mark what it caused, and the messages of its hosts that were lost or irregular until its last effect.
+  // A fault has no past.  Mark what it caused, and the messages of its hosts that were lost or irregular until it ended.
   const effects = ([at, , , , hosts]) => {
-    const seen = Uint8Array.from(cause, (each, i) => (i === at || each === at ? 3 : 0)), last = seen.lastIndexOf(3);
+    const seen = Uint8Array.from(cause, (each, i) => (i === at || each === at ? 3 : 0));
+    const periods = [...table.cuts, ...table.spans.map((span) => span.slice(2))].filter(([from]) => seen[from]);
+    const last = Math.max(seen.lastIndexOf(3), ...periods.map(([, to]) => to));
     for (const { from, end, to } of flights) {
-      const meanwhile = end > at && (time[last] === time[at] || time[from] <= time[last]), own = hosts.includes(to) || hosts.includes(lane[from]);
+      const meanwhile = end > at && (time[last] === time[at] || !(time[from] > time[last])), own = hosts.includes(to) || hosts.includes(lane[from]);
       if (meanwhile && own && (kind[end] === "drop" || irregularOf.has(end))) seen[end] = 2;
     }
     return seen;

@@ -51,7 +51,7 @@ def mark_needed(steps: Sequence[Step], context: Context, traced: TracedRun | Non
         if send in places and (flight.why or flight.end is None):
             mark(reason, send)
             continue
-        message = context.table.messages.get(send)
+        message = context.table.messages.get(send) if segment_of(context.trace[flight.start].detail) else None
         row = describe_flight(context, flight, traced.formatter.read_message(message)[0] if traced and message else "")
         if row.index in places and steps[places[row.index]].row.kind == "message":
             marked[places[row.index]] = Step(reason, row)
@@ -76,26 +76,29 @@ def _find_disturbed(context: Context, observed: set[Span]) -> Iterator[tuple[Rea
     for flight, how in _list_disturbances(context, overridden):
         send = context.trace[flight.start]
         fault = bisect_right(strikes, context.trace[-1 if flight.end is None else flight.end].index), how
-        if send.index in overridden or (not flight.routine and _is_on_the_way(context, flight, causes)):
+        if not flight.routine and _is_on_the_way(context, flight, causes):
             explained.add(fault)
             yield Reason.EFFECT, flight
+        elif send.index in overridden:
+            yield Reason.OTHER_EFFECT, flight
         elif fault[0] and not context.record.schedule.noise and how not in ("dead", "overtaken", "in flight"):
             series.setdefault(fault, []).append(flight)
     for key, flights in series.items():
         if key not in explained:
-            yield Reason.FIRST_EFFECT, next((flight for flight in flights if not flight.routine), flights[0])
+            yield Reason.OTHER_EFFECT, next((flight for flight in flights if not flight.routine), flights[0])
 
 
 def _list_disturbances(context: Context, overridden: set[int]) -> Iterator[tuple[Arrow, str]]:
     """Yield each lost, irregular or overdue flight with a word for its fate.  A message over TCP counts once, and a closing not at all."""
     seen: set[Hashable] = set()
+    repeated = {flight.start for flight in context.flights if flight.copy}
     for flight in context.flights:
         send = context.trace[flight.start]
         how = flight.why or flight.irregular.partition(":")[0]
         if flight.end is None and context.trace[-1].time - send.time > LATENCY * 1.001:
             how = "in flight"
         if send.index in overridden:
-            if how or not any(other.copy and other.start == flight.start for other in context.flights):
+            if how or flight.start not in repeated:
                 yield flight, how
             continue
         segment = segment_of(send.detail)
