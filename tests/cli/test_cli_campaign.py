@@ -37,7 +37,10 @@ def test_a_campaign_continues_after_failures_and_groups_them(killpoint: Killpoin
     saved = sorted((folder / "failures").iterdir())
     assert len(saved) > 1
     assert killpoint("replay", saved[0]).code == 1
-    assert "<td>cannot-be-placed</td>" in (folder / "found.html").read_text()
+    page = (folder / "found.html").read_text()
+    assert "<td>cannot-be-placed</td>" in page
+    assert "killpoint campaign found.db --failures failures" in page
+    assert any(f"killpoint replay failures/{path.name}" in page for path in saved)
 
 
 def test_an_interrupted_campaign_resumes_with_the_missing_schedules(killpoint: Killpoint, monkeypatch: pytest.MonkeyPatch) -> None:

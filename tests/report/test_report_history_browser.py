@@ -16,6 +16,15 @@ from killpoint.properties.linearizability.linearizations import orders_of
 from killpoint.report.diagrams import history as page_module
 
 
+@pytest.mark.slow
+@needs_browser
+def test_the_write_that_the_reason_names_is_cited_and_linked_however_early_it_was(tmp_path: Path) -> None:
+    reads: list[Row] = [("c2", "read", None, 7, 1.0 + turn, 1.5 + turn) for turn in range(20)]
+    history = history_of([("c1", "write", 7, None, 0.0, 0.5), *reads, ("c3", "read", None, None, 30.0, 30.5)])
+    script = 'document.querySelector(".named button").click(); return { selected: text(".panel .what") };'
+    assert "write(7)" in asked(page_of(history), script, tmp_path)["selected"]
+
+
 @pytest.mark.smoke
 @pytest.mark.slow
 @needs_browser

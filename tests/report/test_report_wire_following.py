@@ -16,12 +16,12 @@ from killpoint import Call, Scenario, Schedule, operation, unique
 from killpoint.explore.explain.items import Items
 from killpoint.explore.explain.story import build_story
 from killpoint.explore.explain.story.context import Context
-from killpoint.sim.schedule import Schedule
 from killpoint.explore.explain.story.timeline import choose_steps
 from killpoint.explore.explain.table.events import Table
 from killpoint.properties import NoDuplicates
 from killpoint.report.wire import follow_value, list_entries
 from killpoint.report.wire.exchanges import Exchange
+from killpoint.sim.schedule import Schedule
 from killpoint.sim.session import run
 
 

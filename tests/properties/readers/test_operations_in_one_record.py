@@ -8,8 +8,9 @@ import pytest
 from effort import effort
 
 from killpoint.checking import check
-from killpoint.properties import History, Outcome, Status
+from killpoint.properties import BoundedStaleness, History, Outcome, Status
 from killpoint.properties.readers import ReadError, lines_of, read_history
+from killpoint.properties.verdict import verdict_of
 
 WRITE = {"process": 1, "f": "write", "value": 3, "call": 10, "return": 20}
 READ = {"process": 2, "f": "read", "result": 3, "call": 15, "return": 25}
@@ -32,6 +33,22 @@ def test_records_are_ordered_by_their_times(array: bool, tmp_path: Path) -> None
     assert (one.process, one.argument, one.result, one.invoked, one.completed) == ("1", 3, None, 0, 2)
     assert (other.process, other.argument, other.result, other.invoked, other.completed) == ("2", None, 3, 1, 3)
     assert lines_of(tmp_path / "h.json", [0, 1], 2) == ({0: 9, 1: 2} if array else {0: 2, 1: 1})
+
+
+@pytest.mark.parametrize("start", [100.5, 1_700_000_000.25])
+def test_operations_keep_the_times_of_the_file(start: float, tmp_path: Path) -> None:
+    (write,) = read(tmp_path, [WRITE | {"call": start, "return": start + 0.5}]).operations
+    assert (write.invoked_at, write.completed_at) == pytest.approx((start, start + 0.5), abs=1e-6)
+
+
+@pytest.mark.parametrize(("late", "status"), [(100, Status.VALID), (101, Status.INVALID)])
+def test_the_rounding_of_unix_times_does_not_move_a_bound(late: int, status: Status, tmp_path: Path) -> None:
+    for start in range(1_700_000_000_000, 1_700_000_000_010):
+        rows = [(1, "write", 1, 0, 1), (1, "write", 2, 2, 3), (2, "read", 1, 3 + late, 200)]
+        history = read(
+            tmp_path, [{"process": p, "f": f, "value": v, "call_ms": start + a, "return_ms": start + b} for p, f, v, a, b in rows]
+        )
+        assert verdict_of(BoundedStaleness(seconds=0.1), history).status is status
 
 
 @pytest.mark.parametrize(
