@@ -21,7 +21,6 @@ from killpoint.explore.explain.table.events import Table
 from killpoint.properties import NoDuplicates
 from killpoint.report.wire import follow_value, list_entries
 from killpoint.report.wire.exchanges import Exchange
-from killpoint.sim.schedule import Schedule
 from killpoint.sim.session import run
 
 

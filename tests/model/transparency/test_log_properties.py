@@ -7,7 +7,7 @@ import pytest
 from killpoint.model.transparency.invariants import AppendOnly, OneLeafPerDigest
 from killpoint.model.transparency.merkle import MerkleTree
 from killpoint.properties.history import Observe
-from killpoint.properties.verdict import Evidence, Property, Verdict, verdict_of
+from killpoint.properties.verdict import Evidence, Property, Verdict, link_events, verdict_of
 
 A, B, C, D = (bytes([number]) * 32 for number in range(4))
 
@@ -64,7 +64,7 @@ def test_a_second_leaf_is_detected() -> None:
     verdict = judged(OneLeafPerDigest(), *published((0, (A, B), tree(A, B)), (2, (C, A), tree(A, B, C, A))))
     assert verdict.reason == "digest 00000000 is leaf 0 of the log, and leaf 3 as well"
     lines = ("0.100 s   log publishes 00000000 as leaf 0", "0.200 s   log publishes 00000000 as leaf 3")
-    assert verdict.evidence == Evidence("second-leaf", lines, (), (7, 14), ("log",))
+    assert verdict.evidence == Evidence("second-leaf", link_events(lines, (7, 14)), (), (7, 14), ("log",))
 
 
 def test_two_hosts_that_publish_different_trees_are_detected() -> None:

@@ -8,7 +8,8 @@ import pytest
 from effort import effort
 
 from killpoint.checking import check
-from killpoint.properties import BoundedStaleness, History, Outcome, Status
+from killpoint.properties import History, Outcome, Status
+from killpoint.properties.consistency.staleness import BoundedStaleness
 from killpoint.properties.readers import ReadError, lines_of, read_history
 from killpoint.properties.verdict import verdict_of
 
