@@ -87,7 +87,7 @@ def explain(
         lines.append(type_unwritten(f"({note})", note.unwritten))
     elif note and (others or not is_final or counted or isinstance(note, Note)):
         lines.append(f"({note})")
-    placed = (*(one for one in named if one.id not in ids), *placed)
+    placed = [*(one for one in named if one.id not in ids), *placed]
     shown = [*placed, *others[:SHOWN], stuck]
     events = [event for operation in (*placed, stuck) for event in (operation.invoked, operation.completed) if event is not None]
     return ViolationExplanation(
