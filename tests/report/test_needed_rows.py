@@ -105,6 +105,17 @@ class Watchers(Scenario):
     run_for = 2.0
 
 
+async def impatient(host):
+    for number in range(40):
+        with trio.fail_after(0.02):
+            await host.request("office", ("issue", f"id-{number}"), timeout=1)
+
+
+class Impatience(Scenario):
+    hosts = {"office": office, "test": impatient}  # noqa: RUF012
+    run_for = 2.0
+
+
 WRITE, READ = Call(0.1, "c1", "write", {"value": 5}), Call(0.11, "c1", "read", {})
 CUT = Inject(0.05, Partition(target="n2", duration=0.055))
 LATE_COPY = MessageNoise("n1", "n2", 1, 0.101, 0, delay=0.5)
@@ -155,6 +166,12 @@ def test_a_failure_of_random_noise_shows_the_late_copy():
     report = explain(Copies, *calls, noise=Noise(reorder=0.3))
     missed = [call for call in report.record.history.operations if call.function == "write"][-1].argument
     assert re.search(rf"n1 > n2(, n3)? \('copy', {missed}\) in flight", always_shown(report))
+
+
+def test_a_crash_without_calls_shows_the_message_that_noise_has_delayed():
+    report = explain(Impatience, noise=Noise(reorder=0.3))
+    last = [event for event in report.record.trace if event.kind == "send" and event.host == "test"][-1]
+    assert re.search(rf"{re.escape(str(last.detail['body']))}[^\[]*in flight", always_shown(report))
 
 
 def test_a_fault_that_hits_only_heartbeats_shows_the_first():

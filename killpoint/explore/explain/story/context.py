@@ -11,6 +11,7 @@ from ....properties.history import Operation
 from ....report.failures.story import SourceLine
 from ....report.failures.story_connections import ConnectionRow, describe_connections
 from ....report.messages import Arrow, arrows
+from ....report.wire import label_server_traffic
 from ....sim.base.frames import is_installed
 from ....sim.record import Record
 from ....sim.recording.trace import TraceEvent
@@ -36,7 +37,7 @@ class Context:
     @cached_property
     def flights(self) -> list[Arrow]:
         """The messages of the trace."""
-        return arrows(self.trace)
+        return arrows(label_server_traffic(self.trace))
 
     @cached_property
     def callers(self) -> dict[int, str | None]:

@@ -71,17 +71,19 @@ def _find_disturbed(context: Context, observed: set[Span]) -> Iterator[tuple[Rea
     invoked = {call.invoked for call in context.calls}
     causes = observed | {span for span in context.table.causes if span.kind == "call" and span.index in invoked}
     strikes = [strike.index for strike in context.record.strikes if strike.struck]
+    is_noisy = bool(context.record.schedule.noise)
     series: dict[Hashable, list[Arrow]] = {}
     explained: set[Hashable] = set()
     for flight, how in _list_disturbances(context, overridden):
         send = context.trace[flight.start]
         fault = bisect_right(strikes, context.trace[-1 if flight.end is None else flight.end].index), how
-        if not flight.routine and _is_on_the_way(context, flight, causes):
+        # Under a fault, the first of the routine messages stands for the others.  Noise hits single messages.
+        if (is_noisy or not flight.routine) and _is_on_the_way(context, flight, causes):
             explained.add(fault)
             yield Reason.EFFECT, flight
         elif send.index in overridden:
             yield Reason.OTHER_EFFECT, flight
-        elif fault[0] and not context.record.schedule.noise and how not in ("dead", "overtaken", "in flight"):
+        elif fault[0] and not is_noisy and how not in ("dead", "overtaken", "in flight"):
             series.setdefault(fault, []).append(flight)
     for key, flights in series.items():
         if key not in explained:
@@ -121,7 +123,7 @@ def _is_on_the_way(context: Context, flight: Arrow, causes: set[Span]) -> bool:
     if not set(context.items.values).isdisjoint(context.items.find_in(body_text(send.detail))):
         return True
     if message is not None:
-        return any(cause in causes and cause.kind != "start" for cause in message.list_causes())
+        return not causes.isdisjoint(message.list_causes())
     return any(context.is_during(call, host, send.index) for call in context.calls for host in (flight.sender, flight.to))
 
 
