@@ -19,6 +19,7 @@ end with a larger schedule, but a busy one does not (`support/time_limits.py`). 
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from pathlib import Path
@@ -88,6 +89,8 @@ Each save waits for the disk, which can take longer than a run.  The value is a 
 
 _NAME_WIDTH, _DOUBT_WIDTH, _REASON_WIDTH = 100, 200, 300
 """The most characters of each part of a notice.  These texts come from the user's code, and can have any length."""
+_LONG_STRING = re.compile(r"""(?:(?<!\w)|(?<=\bb))(['"])(?![,:)\]} ])(?:(?!\1)[^\\]|\\.){6,}\1""")
+"""A string that a notice leaves out.  Only the traced run of the report shows whether the program keeps it as a secret."""
 
 
 class Finding(msgspec.Struct, frozen=True):
@@ -145,7 +148,7 @@ def _describe_early_end(shrunk: Shrunk, cap_note: str) -> str:
     if shrunk.stopped:
         return f"; interrupted, continue with {name_shrink()}"
     if shrunk.late:
-        return f"; {cap_note or 'reached the time limit'}, continue with {name_shrink()}"
+        return f"; {cap_note or 'reached the time limit minus the reserve for explaining'}, continue with {name_shrink()}"
     if shrunk.spent:
         return f"; reached the run limit, continue with {name_shrink()}"
     return ""
@@ -157,7 +160,7 @@ def _describe_reduction(shrunk: Shrunk) -> str:
     if not shrunk.before and shrunk.actions + overrides:  # it had only noise, and any action now stands for a decision of that noise
         return f"Shrunk to {format_count(shrunk.actions + overrides, 'decision')}"
     if not shrunk.before:
-        return "Shrunk to an empty schedule"
+        return "Shrunk to random noise alone" if shrunk.schedule.noise else "Shrunk to an empty schedule"
     before = f"{format_count(shrunk.before, 'action')}{_describe_noise(shrunk.decisions)}"
     return f"Shrunk from {before} to {shrunk.actions}{_describe_noise(overrides)}"
 
@@ -285,7 +288,8 @@ def format_saved_notice(path: Path | None, record: Record | None = None) -> str:
         return notice
     note_run_secrets(record)  # so that `clean` can mask a secret that the reason quotes
     reason = f"    {clean(record.failure.signature[0], _NAME_WIDTH)}: {clean(record.failure.reason, _REASON_WIDTH)}"
-    return "\n".join([notice, *wrap_lines([reason, *list_crash_cause(record)])])
+    lines = [_LONG_STRING.sub("\\1...\\1", line) for line in (reason, *list_crash_cause(record))]
+    return "\n".join([notice, *wrap_lines(lines)])
 
 
 def shrink_and_save(

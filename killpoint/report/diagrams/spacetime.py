@@ -135,7 +135,7 @@ def _summary_html(record: Record, heading: str, items: Sequence[Item], decisive:
 def _facts(record: Record) -> str:
     """Describe the size of the run.  A real run has no digest and no count of disk operations."""
     counts, schedule = record.statistics, record.schedule
-    messages = f"{counts.events} events, {counts.messages_sent} messages ({counts.messages_dropped} dropped)"
+    messages = f"{counts.events} events, {counts.messages_sent} messages ({counts.messages_dropped} lost)"
     if not record.digest:
         return f"{record.ended:.3f} seconds of a real run, {messages}; {schedule.budget}"
     conditions = f"{settings_text(record)}{noise_text(schedule.noise, counts.servers.values())}; {schedule.budget}"
@@ -172,7 +172,7 @@ def _evidence_row(line: str, item: Item | None, numbers: dict[int, int], decisiv
     if item is None:
         return f"<li>{escape_html(line)}</li>"
     last = " last" if item is decisive else ""
-    return f'<li data-event="{item.event.index}"><i class="number{last}">{numbers[id(item)]}</i>{escape_html(line)}</li>'
+    return f'<li data-event="{item.event.index}" tabindex="0"><i class="number{last}">{numbers[id(item)]}</i>{escape_html(line)}</li>'
 
 
 def _match(rows: Sequence[EvidenceRow], items: Sequence[Item]) -> dict[int, Item]:
@@ -197,19 +197,14 @@ def _schedule_html(record: Record) -> str:
         time, what, *more = row.cells
         words = " — ".join(filter(None, more))
         detail = f'<br><span class="became{" struck" * (shown.kind == "fault")}">{escape_html(words)}</span>' if words else ""
-        events = shown.events
-        if row.action is None and row.time == record.calmed:
-            events = events or tuple(event.index for event in record.trace or () if event.kind == "calm")
-        elif row.action is not None and (started := record.loads.get(row.action)):
-            events = (record.history.operation(started[0]).invoked,)
-        link = f' data-event="{events[0]}"' if events else ""
+        link = f' data-event="{shown.events[0]}" tabindex="0"' if shown.events else ""
         cells.append(f"<tr{link}><td>{time}</td><td>{escape_html(what)}{detail}</td></tr>")
     cells += [f"<tr><td></td><td>{escape_html(line)}</td></tr>" for line in ending]
     return f'<table class="plan">{"".join(cells)}</table>'
 
 
 _PANEL = (
-    '<section class="panel scripted" hidden><p class="hint">Point at anything for details. Click it to see its <b>causal '
+    '<section class="panel scripted" tabindex="-1" hidden><p class="hint">Point at anything for details. Click it to see its <b>causal '
     "past</b>: the events that could have influenced it. "
     "Drag to move, Ctrl and wheel to zoom. <kbd>?</kbd> explains marks and keys.</p></section>"
 )
