@@ -102,7 +102,7 @@ class ClientRunner:
         detail: Mapping[str, Value] = {"process": self._process, "operation": invoke.operation, "function": spec.name, "argument": argument}
         cause = self._diary.write(began, "invoke", self.client.name, detail, None, invoke)
         self.client.begin(began)
-        calls = HttpCalls(spec.name, spec.timeout, lambda server, _port: partial(self._has_ended, server, began))
+        calls = HttpCalls(spec.timeout, lambda server, _port: partial(self._has_ended, server, began))
         self.client.http.begin(calls, self.login)
         try:
             ended = await self._execute(self._scenario, spec, self.client, copy_values(action.arguments))
@@ -118,8 +118,6 @@ class ClientRunner:
             result, _ = capture_result(result)
         except CopyError as unfit:
             raise describe_unfit(f"operation {spec.name} returns", result, unfit, defined_at(spec.function)) from None
-        for doubt in calls.doubts.values():
-            self._diary.add_doubt(doubt)
         complete = Complete(0, 0.0, self._process, invoke.operation, outcome, result, error)
         detail = {"process": self._process, "operation": invoke.operation, "outcome": str(outcome), "result": result, "error": error}
         self._diary.write(self._now(), "complete", self.client.name, detail, cause, complete)

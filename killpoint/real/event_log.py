@@ -12,7 +12,6 @@ from typing import Any
 import msgspec
 
 from ..properties.history import Event, Incident, Observe, Value
-from ..sim.base.doubts import Doubt
 from ..sim.recording.payload import UnfitValueError
 from ..sim.recording.trace import TraceEvent
 from .control_channel import UNFIT_VALUE, HostEvent, Key
@@ -38,7 +37,6 @@ class RealEventLog:
     def __init__(self) -> None:
         self.began = 0.0
         self._earliest = 0.0
-        self.doubts: dict[str, Doubt] = {}
         self._entries: list[_Entry] = []
         self._keys: dict[Key, int] = {}
 
@@ -70,10 +68,6 @@ class RealEventLog:
             if entry.kind == "deliver":
                 detail["sent"] -= seconds
             self._entries[place] = msgspec.structs.replace(entry, time=entry.time - seconds, detail=detail)
-
-    def add_doubt(self, doubt: Doubt) -> None:
-        """Keep the first doubt of each code for the record."""
-        self.doubts.setdefault(doubt.code, doubt)
 
     def amend(self, number: int, more: Mapping[str, Value]) -> None:
         """Add details to the trace entry with this arrival number.  The event that properties see is unchanged."""

@@ -329,9 +329,9 @@ class _RealRun:
         for name, spec in self.kind._kp_set_ups.items():
             program = getattr(self.scenario, name)
             client = await self._start_client(name, threaded=self.kind.loop == "asyncio" or not inspect.iscoroutinefunction(program))
-            calls = HttpCalls(name, spec.timeout, lambda server, _port: partial(self._has_ended, server, 0.0))
+            calls = HttpCalls(spec.timeout, lambda server, _port: partial(self._has_ended, server, 0.0))
             try:
-                login = await run_set_up(program, client, calls, login, world.diary)
+                login = await run_set_up(program, client, calls, login)
             except trio.Cancelled, KeyboardInterrupt:
                 raise
             except BaseException as error:  # noqa: BLE001  # as for an operation, this is a crash of its host
@@ -604,7 +604,6 @@ class _RealRun:
             calmed=self.calmed,
             missed=missed,
             marks={RECOVERY: skip("a real run is not probed", code="")},
-            doubts=tuple(world.diary.doubts.values()),
             asked=find_call_targets(self.schedule.actions, missed, trace, world.system),
         )
 

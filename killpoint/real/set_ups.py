@@ -14,7 +14,6 @@ import trio
 from ..sim.http.client import HttpCalls, Login
 from ..sim.workload.set_ups import RETRY_DELAY
 from .bridge import ThreadedClient, in_trio
-from .event_log import RealEventLog
 from .host import RealClient
 
 __all__ = ["run_set_up"]
@@ -24,7 +23,7 @@ class SetUpError(Exception):
     """A set-up did not return in time."""
 
 
-async def run_set_up(program: Callable[[Any], Any], client: RealClient, calls: HttpCalls, login: Login, log: RealEventLog) -> Login:
+async def run_set_up(program: Callable[[Any], Any], client: RealClient, calls: HttpCalls, login: Login) -> Login:
     """Run a set-up that starts with `login`, and return the login that it leaves.
 
     Raises:
@@ -43,8 +42,6 @@ async def run_set_up(program: Callable[[Any], Any], client: RealClient, calls: H
             await trio.to_thread.run_sync(program, client, abandon_on_cancel=True)
     if scope.cancelled_caught:
         raise SetUpError(f"the set-up did not return within {calls.timeout:g} seconds; if it needs longer, use set_up(timeout=...)")
-    for doubt in calls.doubts.values():
-        log.add_doubt(doubt)
     return client.http.export_login()
 
 

@@ -22,7 +22,6 @@ from ..sim.scenario import Scenario
 from ..sim.schedule import QUORUM_SAFE
 from .doubts import UNDECIDED, list_failing, list_undecided, make_doubt_error, note_doubts
 from .errors import KillpointWarning
-from .observed_names import check_sought_names
 
 __all__ = ["note_undecided", "report_script_doubts"]
 
@@ -43,18 +42,17 @@ def note_undecided(record: Record, scenario: type[Scenario], options: ExploreOpt
     note_doubts(options, [doubt for doubt in _count(record, scenario).doubts if doubt.code in UNDECIDED])
 
 
-def report_script_doubts(record: Record, scenario: type[Scenario], options: ExploreOptions, sought: Collection[str] = ()) -> None:
+def report_script_doubts(record: Record, scenario: type[Scenario], options: ExploreOptions, unmatched: Collection[Doubt] = ()) -> None:
     """Name the doubts of a finished script: in pytest's summary, or else as a `KillpointWarning`.
 
-    `sought` holds the names that the script has passed to `find`.
+    `unmatched` holds the doubts about its calls of `find`.
 
     Raises:
         AssertionError: Something broke, a check is void, or the test is strict.
     """
     tally = _count(record, scenario)
     doubts = _select(tally)
-    if "name-never-reported" not in tally.waive:
-        doubts += check_sought_names(sought, tally.observed, scenario)
+    doubts += [doubt for doubt in unmatched if not doubt.is_waived(tally.waive)]
     if failing := list_failing(doubts, options) + list_undecided(tally, options):
         raise make_doubt_error(failing)
     if options.clusters is None:

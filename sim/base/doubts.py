@@ -20,7 +20,7 @@ CODES = (
     *("not-judged", "guessed-intent", "real-time-kept"),
     # Operations
     *("nothing-ok", "write-never-ok", "operation-never-ok", "no-calls", "unread-writes", "unreadable-key"),
-    *("login-redirect", "ambiguous-redirect", "few-ok", "serial-calls"),
+    *("few-ok", "serial-calls"),
     # Properties
     *("need-unmet", "never-written", "judged-nothing", "undecided", "never-decided", "condition-never-held"),
     *("theft-not-judged", "combination-untested", "verifiers-omit-hosts"),

@@ -16,10 +16,11 @@ _SHOWN = 160
 
 
 class ErrorReply(NamedTuple):
-    """The status of a reply, and the start of its body."""
+    """The status of a reply, the start of its body, and whether the request's `accept` names that status."""
 
     status: int
     body: bytes
+    is_accepted: bool = False
 
     def describe(self, operation: str) -> str:
         """Return a line of evidence, without secrets."""

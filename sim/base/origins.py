@@ -16,6 +16,7 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import NamedTuple
 
+from .command_text import COMMAND, rename_command
 from .projects import LIBRARY_FOLDERS, Project, describe_project
 
 __all__ = ["Origin", "Owner", "cache_per_project", "enter_project", "find_origin", "is_in_site_packages", "on_new_project"]
@@ -79,7 +80,7 @@ def _find_start() -> str:
     return "/"
 
 
-_PROMPTS = ("<stdin", "<python-input-", "<ipython-input-")
+_PROMPTS = ("<stdin", "<python-input-", "<ipython-input-", COMMAND)
 """The starts of the file names of code that was typed at a prompt.  A Jupyter kernel gives each cell a path instead."""
 
 _FIXED_FOLDERS = dict(_list_fixed_folders())
@@ -165,4 +166,5 @@ def _create_origin(owner: Owner, path: str) -> Origin:
     return origin
 
 
+rename_command()
 enter_project(None)

@@ -19,11 +19,10 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import trio
 
 from ...properties._secrets.masking import note_variable
-from ..base.doubts import Doubt
 from ..base.error_replies import KEPT_BYTES, ErrorReply
 from ..base.frames import ADVICE
 from ..base.outcomes import Failed, Unknown
-from .redirects import find_answer, find_redirect_doubt, is_relocation
+from .redirects import describe_redirect, find_answer, is_repeated
 
 if TYPE_CHECKING:
     from http.cookiejar import Cookie
@@ -58,22 +57,18 @@ class HttpCalls:
     """The requests of one operation or set-up, and what they need from the run.
 
     Attributes:
-        name: The name of the operation.
-        timeout: Its timeout, in seconds.
+        timeout: The operation's timeout, in seconds.
         watch: Takes the server's name and the local port of an open connection.  Its result tests whether the server's end cut the stream.
         pause: Waits before a set-up's next attempt, and returns False if no time is left.  A task awaits it.
         sent: The requests that may have reached a server.
-        doubts: The warning for each write, by method and URL, whose latest attempt got a suspicious redirect.
-        unfollowed: The redirects that asked for a write to be sent elsewhere, until the operation sends it again.
-        error_reply: The latest reply, if it has an error status and a body.
+        unfollowed: The redirects that a write has got and not accepted, until the operation sends it again.
+        error_reply: The latest reply, if it has an error status.
     """
 
-    name: str = ""
     timeout: float | None = None
     watch: Callable[[str, int], Callable[[], bool]] | None = None
     pause: Callable[[], Any] | None = None
     sent: list[_Exchange] = field(default_factory=list)
-    doubts: dict[str, Doubt] = field(default_factory=dict)
     unfollowed: list[httpx.Response] = field(default_factory=list)
     error_reply: ErrorReply | None = None
 
@@ -89,7 +84,7 @@ class HttpCalls:
         """Return a description of a write that was redirected and not sent again, or None."""
         if not self.unfollowed:
             return None
-        return _describe_relocation(self.unfollowed[0])
+        return describe_redirect(self.unfollowed[0])
 
 
 class HttpClient:
@@ -163,10 +158,10 @@ class HttpClient:
         Args:
             method: The HTTP method.
             url: The full URL, such as `http://web:8000/orders`.
-            accept: The statuses to return besides 2xx.
+            accept: The statuses to return besides 2xx, and the redirects that acknowledge a write.
             timeout: The seconds to wait for the connection, and for each read or write.  The default is the operation's timeout.
             cookies: Cookies to store in the client first.
-            follow_redirects: If false, a redirect is returned.  If it asks for a write to be sent elsewhere, the operation must do that.
+            follow_redirects: If false, a redirect is returned.  The operation must then send a write again, unless `accept` names the status.
             verify: The TLS context for `https`, or False to trust any certificate.
             **options: httpx's `json`, `data`, `files`, `content`, `params`, `headers` and `auth`.
 
@@ -320,10 +315,11 @@ class _Exchange:
         label = f"{self._method} {self._url}"
         answer = find_answer(response)
         self._calls.error_reply = None
-        if response.is_error and response.content:
-            self._calls.error_reply = ErrorReply(response.status_code, response.content[:KEPT_BYTES])
+        if response.is_error:
+            is_accepted = response.status_code in self._accepted
+            self._calls.error_reply = ErrorReply(response.status_code, response.content[:KEPT_BYTES], is_accepted)
         if self.is_write:
-            self._check_write(label, answer, response)
+            self._check_write(answer, response)
         is_expected = response.is_success or response.has_redirect_location
         if not is_expected and response.status_code not in self._accepted:
             self._is_early = answer.status_code == _UNAVAILABLE
@@ -333,33 +329,16 @@ class _Exchange:
             guard_body(response, label, is_cut=self._is_cut())
         return response
 
-    def _check_write(self, label: str, answer: httpx.Response, response: httpx.Response) -> None:
+    def _check_write(self, answer: httpx.Response, response: httpx.Response) -> None:
         """Record the meaning of a write's redirects.  Raise `Unknown` if `response` answers a GET that took the write's place."""
         calls = self._calls
-        calls.unfollowed = [redirect for redirect in calls.unfollowed if not _is_repeated(redirect, self._method, self._url)]
-        calls.doubts.pop(label, None)
-        is_dropped = is_relocation(answer) and answer.status_code not in self._accepted
+        calls.unfollowed = [redirect for redirect in calls.unfollowed if not is_repeated(redirect, self._method, self._url)]
+        may_be_dropped = answer.has_redirect_location and answer.status_code not in self._accepted
         self.has_failed_page = answer is not response and response.is_error
-        if answer.status_code not in self._accepted and (doubt := find_redirect_doubt(response, calls.name)):
-            calls.doubts[label] = doubt
-        if is_dropped and answer is response:
+        if may_be_dropped and answer is response:
             calls.unfollowed.append(answer)
-        elif is_dropped:
-            raise Unknown(_describe_relocation(answer))
-
-
-def _is_repeated(redirect: httpx.Response, method: str, url: str) -> bool:
-    """Return True if a request repeats the redirected one, at its old or its new path.  A server may have several names."""
-    import httpx  # noqa: PLC0415
-
-    paths = [request.url.path for request in (redirect.request, redirect.next_request) if request is not None]
-    return method.upper() == redirect.request.method and httpx.URL(url).path in paths
-
-
-def _describe_relocation(redirect: httpx.Response) -> str:
-    request, status = redirect.request, redirect.status_code
-    problem = f"status {status}: {request.method} {request.url} was redirected to {redirect.headers['location']}, and not sent again"
-    return f"{problem}; send it there, or pass accept={status} if the server has processed it"
+        elif may_be_dropped:
+            raise Unknown(describe_redirect(answer))
 
 
 def _drop_overridden_cookies(cookies: httpx.Cookies) -> None:

@@ -30,7 +30,10 @@ _LAST_LINES = 50
 
 
 class _Origin(StrEnum):
-    """Where an exception has ended.  `MAIN` is the main thread of a process, and `WORKER` is a `multiprocessing.Process`."""
+    """Where an exception has ended.  `MAIN` is the main thread of a process, and `WORKER` is a `multiprocessing.Process`.
+
+    A `FUTURE` has no job that raised the exception, or the program has cancelled it.
+    """
 
     MAIN = auto()
     THREAD = auto()
@@ -40,6 +43,7 @@ class _Origin(StrEnum):
     LOOP = auto()
     TASK = auto()
     JOB = auto()
+    FUTURE = auto()
 
 
 _REMARKS = {
@@ -49,6 +53,7 @@ _REMARKS = {
     _Origin.LOOP: "passed to asyncio's exception handler",
     _Origin.TASK: "in a task whose exception was never retrieved",
     _Origin.JOB: "in an executor job whose result was never retrieved",
+    _Origin.FUTURE: "in an executor job whose result was never retrieved",
 }
 
 
@@ -154,7 +159,7 @@ class Failures:
                 self.is_restartable = not error.has_assertion and not self._machine.world.errors.has_died_of_refusal
             case _Origin.MAIN:
                 self._keep(error, str(error.pid), str(error.parent))  # the parent may be the shell of a command
-            case _Origin.TASK | _Origin.JOB:
+            case _Origin.TASK | _Origin.JOB | _Origin.FUTURE:
                 self._keep(error, error.key)
             case _Origin.FINALIZER:
                 self._count(Handling.LOGGED, error)
@@ -191,7 +196,8 @@ class Failures:
         for pending in self._pending:
             error = pending.error
             if error.origin is not _Origin.MAIN:
-                is_abandoned = error.origin is _Origin.TASK and pending.is_old and self._is_running
+                is_abandoned = error.origin is not _Origin.FUTURE and pending.is_old and self._is_running
+                is_abandoned |= error.origin is _Origin.JOB and self.has_exited  # a task reports itself when it is freed
                 self._judge(error, Handling.UNRETRIEVED, is_abandoned=is_abandoned)
             elif was_killed:  # the parent may have been about to read the status
                 self._count(Handling.LOGGED, error)

@@ -76,7 +76,16 @@ class Result(NamedTuple):
 
     def describe_reply(self) -> list[str]:
         """Return a line of evidence if the call got an HTTP error with a body."""
-        return [] if self.error_reply is None else [self.error_reply.describe(self.probe.operation)]
+        if self.error_reply is None or not self.error_reply.body:
+            return []
+        return [self.error_reply.describe(self.probe.operation)]
+
+    @property
+    def unaccepted_status(self) -> int | None:
+        """The HTTP status for which `client.http` has raised `Unknown`, or None."""
+        if self.error_reply is None or self.error_reply.is_accepted:
+            return None
+        return self.error_reply.status
 
     @property
     def is_success(self) -> bool:

@@ -16,9 +16,6 @@ from .case import Case
 from .promise import doubt_outage
 
 CATCH_UP = "Let the operation retry, or let the system catch up by itself."
-RAISE_FAILED = (
-    "If the error is right, let the operation return or raise `Failed`.  If the call may wait for ever, give it `may_block=True`."
-)
 
 _SHOWN = 3
 """The unanswered calls that a report lists."""
@@ -155,11 +152,20 @@ def advise_deadline(seconds: float) -> str:
     return f"the system recovers later: the run passes with `recovery_time = {seconds:.0f}` in the scenario"
 
 
+def advise_answer(result: Result) -> str:
+    """Return the remedy for a call that gets no answer even without faults."""
+    if (status := result.unaccepted_status) is not None:
+        return f"If that status is right, pass `accept={status}` to `client.http`, and then return or raise `Failed`."
+    return "If the error is right, let the operation return or raise `Failed`.  If the call may wait for ever, give it `may_block=True`."
+
+
 def advise_declaration(result: Result, tried: float | None = None) -> str:
     """Return the advice for a call that still failed after `tried` seconds."""
     longer = "" if tried is None else f"it still fails with `recovery_time = {tried:.0f}` in the scenario; "
     if result.outcome is FAIL and result.is_answered:
         return f"{longer}the call works without faults; if this error can be right for ever, add an operation that still succeeds"
+    if (status := result.unaccepted_status) is not None:
+        return f"{longer}the call works without faults; if the system may keep replying so, pass `accept={status}` to `client.http`"
     if result.has_reply:
         return f"{longer}the call works without faults; if the system may keep replying so, return or raise `Failed` in the operation"
     return f"{longer}the call works without faults; if it is meant to wait for ever, write @operation(may_block=True)"
@@ -168,22 +174,24 @@ def advise_declaration(result: Result, tried: float | None = None) -> str:
 def mark_unanswered(case: Case, results: Sequence[Result], *, has_held: bool) -> Mark:
     """Return the mark of calls that get no answer with or without faults.  `has_held` means that other calls have shown the recovery."""
     reason = f"a call gets no answer even without faults ({'; '.join(describe_errors(case, results))})"
-    return excuse(reason, RAISE_FAILED, has_held=has_held, is_unanswered=True)
+    return excuse(reason, advise_answer(results[0]), has_held=has_held, is_unanswered=True)
 
 
 def doubt_lasting_failure(case: Case, result: Result, seconds: float) -> Doubt:
-    """Return the doubt about a call that a working system fails for good.  A revocation is meant to have that effect."""
+    """Return the doubt about a call that a working system fails for good."""
     [error] = describe_errors(case, [result])
     message = f"A call did not succeed again within {seconds:,.0f} virtual seconds after the faults ({error})."
-    severity = Severity.WARNING if case.judges_theft else Severity.UNKNOWN
-    return Doubt("stuck-operation", severity, message, "Let the system serve it again, as it does without the faults.")
+    remedy = "Let the system serve it again, as it does without the faults."
+    if case.judges_theft:
+        remedy = "Let the system replace the revoked key, or replace it in `notice`."
+    return Doubt("stuck-operation", Severity.UNKNOWN, message, remedy)
 
 
 def doubt_mixed(case: Case, result: Result) -> Doubt:
     """Return the doubt about a call that always fails after the faults, and sometimes without them."""
     [error] = describe_errors(case, [result])
     message = f"A call was answered only without faults, but not always, so its recovery is not confirmed ({error})."
-    return Doubt("stuck-operation", Severity.UNKNOWN, message, RAISE_FAILED)
+    return Doubt("stuck-operation", Severity.UNKNOWN, message, advise_answer(result))
 
 
 def doubt_exhaustion(case: Case, results: Sequence[Result], *, has_theft: bool = False) -> Doubt:
@@ -193,9 +201,10 @@ def doubt_exhaustion(case: Case, results: Sequence[Result], *, has_theft: bool =
     error = describe_errors(case, unanswered or results)[0]
     if has_theft:
         message = f"No call succeeded again in a run with a stolen key ({error})."
-        return Doubt("no-recovery", severity, message, "Replace the key in `notice`, or add an operation that works without it.")
+        return Doubt("no-recovery", severity, message, "Let the system replace the revoked key, or replace it in `notice`.")
     message = f"Calls stop succeeding for good even without faults ({error}), so recovery was not checked."
-    return Doubt("no-recovery", severity, message, RAISE_FAILED if unanswered else "Add an operation that always works, such as a read.")
+    remedy = advise_answer(unanswered[0]) if unanswered else "Add an operation that always works, such as a read."
+    return Doubt("no-recovery", severity, message, remedy)
 
 
 def doubt_mask(error: str) -> Doubt:

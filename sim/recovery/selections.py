@@ -1,6 +1,7 @@
 """Choose the operations to probe again without some writes, because the probe of such a write may have ended their stall.
 
-A selection costs a rerun, so there is none for each pair of writes.  The choice only aims: the rerun and its control run decide.
+A selection costs a rerun.  A search therefore needs a sign of a stall, which the calls of some run will give.  A script has only one run,
+so it probes every write alone that it has not seen working.  The choice only aims: the rerun and its control run decide.
 """
 
 from __future__ import annotations
@@ -30,7 +31,10 @@ class Selection(NamedTuple):
 def list_selections(case: Case, table: Table) -> Iterator[Selection]:
     """Yield the selections for a run whose ordinary rounds are `table`."""
     reads = [name for name, spec in case.caller.operations.items() if spec.effect is Effect.READ]
-    for name in _list_helped(table, reads):
+    names = _list_helped(table, reads)
+    if case.record.schedule.probes_alone:
+        names += _list_preceded(case, table, reads)
+    for name in dict.fromkeys(names):
         yield Selection([name, *reads], f"only a call of another operation ends this stall, so {name} was probed alone")
     interrupted = _find_interrupted(case)
     if interrupted is not None:
@@ -55,6 +59,20 @@ def _list_helped(table: Table, reads: Sequence[str]) -> list[str]:
             for since_failure in writers.values():
                 since_failure.add(name)
     return list(helped)
+
+
+def _list_preceded(case: Case, table: Table, reads: Sequence[str]) -> list[str]:
+    """Return the operations without a success since the last fault, whose first probe came after another operation may have written."""
+    faults = [event.index for event in case.record.history if isinstance(event, Incident) and event.kind != "calm"]
+    seen = {name for name, call in case.probes.latest_ok.items() if call.invoked > max(faults, default=inf)}
+    preceded, has_written = [], False
+    for result in table.list_results():
+        name = result.probe.operation
+        if has_written and name not in seen and name not in reads:
+            preceded.append(name)
+        seen.add(name)
+        has_written |= result.outcome is not FAIL and name not in reads
+    return preceded
 
 
 def _find_interrupted(case: Case) -> str | None:

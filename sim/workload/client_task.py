@@ -60,7 +60,7 @@ class ClientTask:
         self._prepare()
         self.client = client
         client.begin(machine.world.now)
-        client.http.begin(HttpCalls(self.name, _HTTP_TIMEOUT, machine.watch_stream), machine.login)
+        client.http.begin(HttpCalls(_HTTP_TIMEOUT, machine.watch_stream), machine.login)
         if machine.world.config.loop == "asyncio":
             self._task = asyncio.create_task(self._run(machine))  # the loop keeps only a weak reference
         else:

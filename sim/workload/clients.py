@@ -236,7 +236,7 @@ class Clients:
                 continue
             spec, given, invoke = order
             host.begin(invoke.time)
-            calls = HttpCalls(spec.name, spec.timeout, client.machine.watch_stream)
+            calls = HttpCalls(spec.timeout, client.machine.watch_stream)
             host.http.begin(calls, client.machine.login)
             arguments = copy_values(given)
             is_abandoned = partial(self.canceller.has_abandoned, invoke.index)
@@ -251,8 +251,6 @@ class Clients:
                 ended = INFO, None, f"{TIMEOUT} with an unread message from {sender}; answer a request with message.reply(), not send()"
             if calls.error_reply is not None and ended[0] is not OK:
                 self.error_replies[invoke.operation] = calls.error_reply
-            for doubt in calls.doubts.values():
-                self._world.event_log.add_doubt(doubt)
             if not self._finish_call(client, spec, given, invoke, *revise_outcome(ended, calls)):
                 await engine.create_waiter().wait()
 

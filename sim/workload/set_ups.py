@@ -102,14 +102,12 @@ def _run_one(world: World, machine: Machine, timeout: float) -> None:
     world.start(machine)
     client = machine.handle
     assert isinstance(client, Client)
-    calls = HttpCalls(machine.name, timeout, machine.watch_stream, partial(_pause, client, world.now + timeout))
+    calls = HttpCalls(timeout, machine.watch_stream, partial(_pause, client, world.now + timeout))
     client.http.begin(calls, machine.login)
     world.run_until(lambda: not machine.alive and not world.supervisor.is_retrying(machine), within=min(timeout, -world.now))
     if not world.stopped and machine.name not in find_returned(world.event_log.history):
         _report_unfinished(world, machine, timeout)
     machine.forbid_restart()
-    for doubt in calls.doubts.values():
-        world.event_log.add_doubt(doubt)
     login = client.http.export_login()
     for other in world.machines.values():
         other.login = login

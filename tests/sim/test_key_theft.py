@@ -215,7 +215,7 @@ async def database(host):
     ("members", "found"),
     [
         ({}, []),
-        ({"verifiers": ["a"]}, [("warning", "a.  It presents none to b.  A verifier's program also runs on b.")]),
+        ({"verifiers": ["a"]}, [("unknown", "a.  It presents none to b.  A verifier's program also runs on b.")]),
         ({"spares": {"c": verifier}}, [("unknown", "a, b.  It presents none to c.  A verifier's program also runs on c.")]),
         ({"spares": {"db": database}}, [("unknown", "a, b.  It presents none to db.")]),
         ({"spares": {"db": database}, "verifiers": ["a", "b"]}, [("advice", "a, b.  It presents none to db.")]),

@@ -80,8 +80,9 @@ def _add_error_reply(verdict: Verdict, record: Record) -> Verdict:
     if evidence is None:
         return verdict
     for call in reversed(record.history.operations):
-        if call.id in evidence.operations and call.id in record.error_replies:
-            line = record.error_replies[call.id].describe(call.function)
+        reply = record.error_replies.get(call.id)
+        if call.id in evidence.operations and reply is not None and reply.body:
+            line = reply.describe(call.function)
             return verdict if line in evidence.lines else replace(verdict, evidence=replace_lines(evidence, (*evidence.lines, line)))
     return verdict
 

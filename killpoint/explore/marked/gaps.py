@@ -99,13 +99,17 @@ class GapFinder:
         return [Doubt("unfinished-work", Severity.WARNING, message, "Join or await them, or their later errors are missed.")]
 
     def list_unjudged(self) -> list[Doubt]:
-        """Return a doubt if runs have ended with an error that may or may not just report a forced timeout."""
+        """Return a doubt if runs have ended with an error that may or may not just report a forced timeout.
+
+        Such runs are discarded, like those that a forced timeout has certainly ended.  The test fails only if that leaves none.
+        """
         if not self._unjudged:
             return []
         errors = ", ".join(name + self._describe_share(runs) for name, runs in sorted(self._unjudged.items()))
         message = f"Not judged, because the error may only report a timeout that was made to expire: {errors}."
         remedy = "Catch the error in the test and assert on the state, or make the timeout longer than a second."
-        return [Doubt("not-judged", Severity.UNKNOWN, message, remedy)]
+        severity = Severity.UNKNOWN if self.timed_out == self._runs else Severity.WARNING
+        return [Doubt("not-judged", severity, message, remedy)]
 
     def _describe_share(self, runs: int) -> str:
         return "" if runs == self._runs else f" in {runs:,} of {format_count(self._runs, 'run')}"

@@ -4,7 +4,8 @@ An exception that reaches a loop's exception handler is a crash, unless the scen
 
 A task reaches the handler only when it is freed, and an executor's future never does.  So the end of a run also looks for exceptions that
 no code has retrieved.  The program might still have retrieved such an exception later.  It is therefore a crash only if it is a failed
-assertion, or if a live host has ignored its task for the whole recovery phase.  The others are counted.
+assertion, or if a live host has dropped its job's future, or has ignored its task or job for the whole recovery phase.  The others are
+counted.
 """
 
 from __future__ import annotations
@@ -12,8 +13,9 @@ from __future__ import annotations
 import asyncio
 import concurrent.futures
 from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
-from weakref import WeakSet
+from weakref import WeakSet, ref
 
 from ...base.frames import defined_at
 from ...engines.error_log import describe_crash
@@ -35,6 +37,7 @@ __all__ = ["PATCHES", "Unretrieved"]
 _init_loop = asyncio.BaseEventLoop.__init__
 _call_handler = asyncio.BaseEventLoop.call_exception_handler
 _set_exception = concurrent.futures.Future.set_exception
+_cancel = concurrent.futures.Future.cancel
 _get_exception = concurrent.futures.Future.exception
 _get_result = vars(concurrent.futures.Future)["_Future__get_result"]
 
@@ -50,13 +53,30 @@ class _Owner(NamedTuple):
         return machine.alive and machine.incarnation == self.incarnation
 
 
-class _FailedJob(NamedTuple):
-    """The exception of an executor job.  `crash` is set for a failed assertion."""
+@dataclass
+class _FailedJob:
+    """The exception of a `concurrent.futures.Future`.
 
-    host: str
+    Attributes:
+        crash: Its report, or None if it is tolerated.
+        is_owed: Whether the program has to retrieve it.  That is false for a future that only signals, or that the program has cancelled.
+        is_old: Whether it has existed since before the recovery phase.
+        is_dropped: Whether a running host has freed the future.
+        watch: The reference whose callback notices that.
+    """
+
+    owner: _Owner
     error: str
     where: str
     crash: Crash | None
+    is_assertion: bool
+    is_owed: bool
+    is_old: bool = False
+    is_dropped: bool = False
+    watch: object = None
+
+    def is_abandoned(self, machine: Machine) -> bool:
+        return self.is_owed and (self.is_dropped or (self.is_old and self.owner.is_running(machine)))
 
 
 class _RemoteErrors(Protocol):
@@ -74,6 +94,7 @@ class Unretrieved:
         self.run = object()
         self.tasks: dict[_Owner, Mapping[int, asyncio.Task[Any]]] = {}
         self.jobs: dict[object, _FailedJob] = {}
+        self._are_jobs_excused = False
         self._old: set[tuple[_Owner, int]] = set()
         self._remote: dict[_RemoteErrors, None] = {}
         self.loops: WeakSet[Any] = WeakSet()
@@ -94,10 +115,16 @@ class Unretrieved:
                     yield owner, number, task
 
     def begin_recovery(self) -> None:
-        """Remember the tasks that have failed so far."""
+        """Remember the tasks and jobs that have failed so far."""
         self._old = {(owner, number) for owner, number, _task in self._list_failed_tasks()}
+        for job in self.jobs.values():
+            job.is_old = True
         for errors in self._remote:
             errors.begin_recovery()
+
+    def excuse_jobs(self) -> None:
+        """Accept that the program retrieves no further result, because Killpoint has ended it with a timeout."""
+        self._are_jobs_excused = True
 
     def check(self, machines: Mapping[str, Machine]) -> None:
         """Report or count every exception that is still not retrieved.  Call this at the end of the run."""
@@ -106,8 +133,9 @@ class Unretrieved:
             abandoned = (owner, number) in self._old and owner.is_running(machine)
             _handle(machine, task.exception(), "in a task whose exception was never retrieved", abandoned=abandoned)
         for job in self.jobs.values():
-            machine = machines[job.host]
-            if job.crash is None:
+            machine = machines[job.owner.host]
+            is_abandoned = job.is_abandoned(machine) and not self._are_jobs_excused
+            if job.crash is None or not (job.is_assertion or is_abandoned):
                 machine.world.errors.counts[Handling.UNRETRIEVED, job.error, job.where] += 1
             elif not machine.world.stopped:
                 machine.world.crash(machine, *job.crash)
@@ -173,13 +201,37 @@ def _handle_context(machine: Machine, owner: _Owner, context: dict[str, Any]) ->
 def _fail_job(future: Any, exception: BaseException | None) -> None:
     machine = running.machine()
     if machine is not None and machine.alive and exception is not None:
-        world = machine.world
-        crash = None
-        if find_assertion(exception) is not None and not is_among(exception, world.errors.tolerated):
-            crash = describe_crash(exception, "in an executor job whose result was never retrieved")
         key = future._killpoint_job = object()
-        world.unretrieved.jobs[key] = _FailedJob(machine.name, type(exception).__name__, locate(exception), crash)
+        machine.world.unretrieved.jobs[key] = _watch_job(machine, future, exception)
     _set_exception(future, exception)
+
+
+def _watch_job(machine: Machine, future: Any, exception: BaseException) -> _FailedJob:
+    """Describe a failed future without keeping it alive."""
+    world, traceback = machine.world, exception.__traceback__
+    is_job = traceback is not None and traceback.tb_frame.f_globals.get("__name__") == "concurrent.futures.thread"
+    is_owed = is_job and not hasattr(future, "_killpoint_cancelled")
+    is_assertion = find_assertion(exception) is not None
+    crash = None
+    if (is_owed or is_assertion) and not is_among(exception, world.errors.tolerated):
+        crash = describe_crash(exception, "in an executor job whose result was never retrieved")
+    owner = _Owner(world.unretrieved.run, machine.name, machine.incarnation)
+    job = _FailedJob(owner, type(exception).__name__, locate(exception), crash, is_assertion, is_owed)
+
+    def note_drop(_reference: object) -> None:
+        job.is_dropped = owner.is_running(machine)
+
+    job.watch = ref(future, note_drop)
+    return job
+
+
+def _cancel_job(future: Any) -> bool:
+    """Cancel a future.  As for a task, that gives up its result even if it comes too late.  `Executor.map` does so after its first error."""
+    future._killpoint_cancelled = True
+    machine = running.machine()
+    if machine is not None and (job := machine.world.unretrieved.jobs.get(getattr(future, "_killpoint_job", None))):
+        job.is_owed = False
+    return _cancel(future)
 
 
 def _mark_retrieved(future: Any) -> None:
@@ -206,6 +258,7 @@ PATCHES = (
     Patch(asyncio.BaseEventLoop, "__init__", _create_loop),
     Patch(asyncio.BaseEventLoop, "call_exception_handler", _handle_loop_error),
     Patch(concurrent.futures.Future, "set_exception", _fail_job),
+    Patch(concurrent.futures.Future, "cancel", _cancel_job),
     Patch(concurrent.futures.Future, "exception", _retrieve_exception),
     Patch(concurrent.futures.Future, "_Future__get_result", _retrieve_result),
 )

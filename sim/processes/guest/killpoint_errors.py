@@ -30,6 +30,8 @@ _SEEN = "_killpoint_seen"
 """The attribute that marks a reported exception.  One log line reaches several hooks."""
 _KEY = "_killpoint_key"
 """The attribute of a job or a command's result that names its exception, until the program retrieves it."""
+_CANCELLED = "_killpoint_cancelled"
+"""The attribute of a future whose result the program has given up."""
 _POOL_WORKERS = ("concurrent.futures.process._process_worker", "multiprocessing.pool.worker")
 """The functions that format a traceback only to send it to the caller."""
 _CHILD_MAINS = ("multiprocessing.process._bootstrap", "billiard.process._bootstrap")
@@ -197,11 +199,25 @@ def _note_retrieved(holder: object) -> None:
         note("retrieved", key)
 
 
+def _is_raised_by_job(error: BaseException) -> bool:
+    """Return False for an exception that a program or a broken pool has set on a future."""
+    if type(error).__name__ != "BrokenProcessPool" and type(error.__cause__).__name__ == "_RemoteTraceback":
+        return True
+    return _name_catcher(error) == "concurrent.futures.thread.run"
+
+
 def _watch_futures(module: Any) -> None:
     def note_failure(future: Any, exception: object) -> None:
         if isinstance(exception, BaseException) and not future.done():
-            vars(future)[_KEY] = _note_pending("job", exception)
+            is_owed = _is_raised_by_job(exception) and _CANCELLED not in vars(future)
+            vars(future)[_KEY] = _note_pending("job" if is_owed else "future", exception)
 
+    def note_cancellation(future: Any) -> None:
+        vars(future)[_CANCELLED] = True
+        if not isinstance(future._exception, AssertionError):
+            _note_retrieved(future)
+
+    _call_before(module.Future, "cancel", note_cancellation)
     _call_before(module.Future, "set_exception", note_failure)
     _call_after(module.Future, "exception", _note_retrieved)
     _call_after(module.Future, "_Future__get_result", _note_retrieved)
