@@ -27,7 +27,7 @@ from typing import Any, ClassVar, overload
 from .graph import HistoryGraph, Node, TraceEventLike, describe_event, graph_of, operations_of
 from .history import OK, Complete, Event, History, Incident, Invoke, Observe, Operation, render
 from .judged import Judged, Need
-from .verdict import Evidence, Monitor, Status, Verdict, type_line
+from .verdict import Evidence, Monitor, Status, Verdict, require_unit, type_line
 
 __all__ = ["GraphProperty", "Violation", "graph_property", "highest_before", "ordered_pairs"]
 
@@ -78,6 +78,7 @@ class GraphProperty:
     name: str
     events: bool = False
     judges_final_state: bool = False
+    measures_durations: bool = False
     _kp_passes_history_on: ClassVar[bool] = True
 
     def start(self) -> Monitor:
@@ -86,6 +87,7 @@ class GraphProperty:
 
     def check(self, history: History) -> Verdict:
         """Return the verdict on a simulated or recorded history."""
+        require_unit(self, history)
         return self(graph_of(history, events=self.events))
 
     def __call__(self, graph: HistoryGraph) -> Verdict:
@@ -168,14 +170,24 @@ class _GraphMonitor:
 
 @overload
 def graph_property(
-    function: GraphFunction, *, name: str | None = None, events: bool = False, judges_final_state: bool = False
+    function: GraphFunction,
+    *,
+    name: str | None = None,
+    events: bool = False,
+    judges_final_state: bool = False,
+    measures_durations: bool = False,
 ) -> GraphProperty: ...
 @overload
 def graph_property(
-    *, name: str | None = None, events: bool = False, judges_final_state: bool = False
+    *, name: str | None = None, events: bool = False, judges_final_state: bool = False, measures_durations: bool = False
 ) -> Callable[[GraphFunction], GraphProperty]: ...
 def graph_property(
-    function: GraphFunction | None = None, *, name: str | None = None, events: bool = False, judges_final_state: bool = False
+    function: GraphFunction | None = None,
+    *,
+    name: str | None = None,
+    events: bool = False,
+    judges_final_state: bool = False,
+    measures_durations: bool = False,
 ) -> GraphProperty | Callable[[GraphFunction], GraphProperty]:
     """Turn a function of the networkx history graph into a property.  Use it as a decorator, with or without arguments.
 
@@ -185,6 +197,7 @@ def graph_property(
         name: The property's name in reports.  The default is the function's name.
         events: Also put invocations, completions, observations and incidents into the graph.  By default it holds operations only.
         judges_final_state: The function judges only the state after recovery, so a long run gets time to catch up.
+        measures_durations: The function compares times with a number of seconds, so a file must name its unit of time.
 
     Returns:
         A property for a scenario's `properties` or `liveness`, or for `killpoint.check`.
@@ -193,10 +206,13 @@ def graph_property(
         TypeError: `function` is not callable, or is async.
     """
     if function is None:
-        return partial(graph_property, name=name, events=events, judges_final_state=judges_final_state)
+        return partial(
+            graph_property, name=name, events=events, judges_final_state=judges_final_state, measures_durations=measures_durations
+        )
     if not callable(function) or inspect.iscoroutinefunction(function) or inspect.isasyncgenfunction(function):
         raise TypeError(f"graph_property needs an ordinary function of the graph, but it got {render(function)}")
-    return GraphProperty(function, name or str(getattr(function, "__name__", type(function).__name__)), events, judges_final_state)
+    name = name or str(getattr(function, "__name__", type(function).__name__))
+    return GraphProperty(function, name, events, judges_final_state, measures_durations)
 
 
 def highest_before(

@@ -264,6 +264,13 @@ class HistoryError(ValueError):
     """A history is malformed.  The message names the problem, the operation and, if known, its place in the file."""
 
 
+class _OperationsInGuessedUnit(tuple[Operation, ...]):
+    """The operations of a history with `has_guessed_unit`.  A property's `judge` gets them without the history."""
+
+    __slots__ = ()
+    has_guessed_unit = True
+
+
 class History(Sequence[Event]):
     """An immutable sequence of the events of one run.
 
@@ -294,6 +301,9 @@ class History(Sequence[Event]):
     has_guessed_unit: bool = False
     """Whether the file named no unit for its times, and they could be nanoseconds or Unix times in another unit."""
 
+    is_csv: bool = False
+    """Whether the source file is a table, whose cells have no types."""
+
     def __init__(self, events: Iterable[Event]) -> None:
         self._events: tuple[Event, ...] = tuple(map(normalize_event, events))
         self._operations: tuple[Operation, ...] | None = tuple(_pair_into_operations(self._events))
@@ -310,6 +320,8 @@ class History(Sequence[Event]):
         """The operations in invocation order.  An operation that never completed has the outcome `info`."""
         if self._operations is None:
             self._operations = tuple(_pair_into_operations(self._events))
+        if self.has_guessed_unit and type(self._operations) is tuple:
+            self._operations = _OperationsInGuessedUnit(self._operations)
         return self._operations
 
     @property

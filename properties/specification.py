@@ -35,6 +35,7 @@ __all__ = [
     "ArgumentError",
     "Call",
     "NotEmpty",
+    "NotStringError",
     "Refusal",
     "Specification",
     "SpecificationError",
@@ -155,6 +156,17 @@ class ArgumentError(SpecificationError):
 
     def __init__(self, name: str, function: str, form: str, argument: Value) -> None:
         super().__init__(f"{name}: the argument of {function} is {form}, not {render(argument)}")
+
+
+class NotStringError(SpecificationError):
+    """A value has to be a string.  `problem` is the message without the advice for scenarios."""
+
+    def __init__(self, problem: str) -> None:
+        super().__init__(problem)
+        self.problem = problem
+
+    def __str__(self) -> str:
+        return f"{self.problem} (in a scenario, draw the values with unique.text())"
 
 
 AROUND: AbstractSet[str] = frozenset({"initial", "partition", "evidence_of_failure"})

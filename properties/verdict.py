@@ -21,7 +21,7 @@ import msgspec
 
 from ._secrets.masking import mask
 from .evidence_rows import EvidenceRow, RowKind, TypedLine, collect_rows, link_events, type_line
-from .history import EVENTS, REVOKE, Event, History, Observe, Operation, is_revocation, normalize_event
+from .history import EVENTS, REVOKE, Event, History, HistoryError, Observe, Operation, is_revocation, normalize_event
 
 __all__ = [
     "SERVICE_INCIDENT",
@@ -37,10 +37,21 @@ __all__ = [
     "Status",
     "Verdict",
     "WaitFrame",
+    "describe_missing_unit",
     "flatten_items",
+    "require_unit",
 ]
 __all__ += ["EvidenceRow", "RowKind", "TypedLine", "collect_rows", "link_events", "type_line"]  # the simulator sees only this module
-__all__ += ["has_revoke_method", "is_about_final_state", "kinds_of", "observations_of", "select_for", "takes_revocations", "verdict_of"]
+__all__ += [
+    "has_revoke_method",
+    "is_about_final_state",
+    "kinds_of",
+    "observations_of",
+    "require_unit",
+    "select_for",
+    "takes_revocations",
+    "verdict_of",
+]
 
 
 class Status(StrEnum):
@@ -263,6 +274,9 @@ class Property(Protocol):
 
     A property that judges only the state after recovery has the attribute `judges_final_state = True`.  A long run that violates
     it is then repeated with time to catch up.  The attribute can also be the set of the kinds of evidence for which that holds.
+
+    A property that compares times with a number of seconds has the attribute `measures_durations = True`.  It then refuses a recorded
+    history whose unit of time is a guess.
     """
 
     @property
@@ -315,6 +329,21 @@ def is_about_final_state(prop: Property, monitor: Monitor, violation: Verdict) -
     return declared is True
 
 
+def require_unit(prop: object, history: object) -> None:
+    """Raise `HistoryError` if a property would measure a history or its operations in a guessed unit.
+
+    A monotonic clock can look like Unix time in another unit.
+    """
+    if getattr(history, "has_guessed_unit", False) and getattr(prop, "measures_durations", False):
+        raise HistoryError(describe_missing_unit(getattr(prop, "name", "the property")))
+
+
+def describe_missing_unit(name: str) -> str:
+    """Return the error message of a check that needs the unit of the times."""
+    advice = "add it to the names of their fields, as in time_ns, time_us, time_ms or start_s"
+    return f"{name} needs the unit of the times, and these could be Unix times or nanoseconds: {advice}"
+
+
 def verdict_of(prop: Property, events: Iterable[Event]) -> Verdict:
     """Check one property on a finished history.
 
@@ -324,7 +353,11 @@ def verdict_of(prop: Property, events: Iterable[Event]) -> Verdict:
 
     Returns:
         The first verdict that the property's monitor returns from `feed`, or else its final verdict.
+
+    Raises:
+        HistoryError: The property measures durations, and the history's file names no unit of time.
     """
+    require_unit(prop, events)
     monitor = prop.start()
     kinds, names = kinds_of(monitor), observations_of(monitor)
     for event in select_for(prop, events if isinstance(events, History) else map(normalize_event, events)):

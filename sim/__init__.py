@@ -26,8 +26,8 @@ Other packages import only the following modules, and from each only the names t
 - To prepare its apps: `apps.app_hosts`, `apps.reloading`, `apps.shared_state`, `trials.learning`, `trials.measurements`.
 - To run a script as a process host: `apps.command`, `apps.process_app`, `processes.engine`, `processes.folders`, `processes.instance`,
   `processes.guest.killpoint_script`.
-- To describe a run: `schedule`, `base.budgets`, `noise`, `record`, `recording`, `recording.trace`, `codec`, `faults.message_noise`,
-  `net.message_kinds`, `devices.clock`.
+- To describe a run: `schedule`, `base.budgets`, `base.disk_points`, `noise`, `record`, `recording`, `recording.trace`, `codec`,
+  `faults.message_noise`, `net.message_kinds`, `devices.clock`.
 - To execute it: `base.run_options`, `session`, `rerun`, `recovery`, `world`, `machine`, `processes`, `activation.patching`,
   `engines.watchdog`, `workload.awaited`, `workload.call_targets`, `workload.client_task`, `workload.duration`, `workload.stuck`.
 - To report errors: `base.doubts`, `base.frame_lines`, `base.frames`, `base.platform`, `base.user_errors`, `engines.error_log`,

@@ -18,6 +18,7 @@ from errno import EIO, ENOSPC, errorcode
 from functools import wraps
 from typing import TYPE_CHECKING, Any, Protocol, cast
 
+from .base.disk_points import list_disk_points
 from .devices.clock import MachineClock
 from .disk import BLOCK, DiskImage, Inode
 from .disk.errors import ActiveDiskEffects
@@ -125,11 +126,12 @@ class SimDisk:
             if self._image.mappings:
                 self._image.absorb_stores()
             machine.disk_operations += 1
-            event = f"disk:{operation}"
+            events = list_disk_points(operation)
+            event = events[-1]
             hits = machine.hits
             hits[event] = hits.get(event, 0) + 1
             if machine.armed:
-                machine.world.targeting.hit(machine, "disk", event)
+                machine.world.targeting.hit(machine, *events)
 
     def _attempt(self, operation: str, path: str, data: bytes, offset: int, file: Inode | None = None, reports: int | None = None) -> int:
         """Note that the operation takes effect now, or raise the disk's error.  Return how many bytes of `data` have room."""

@@ -31,6 +31,7 @@ from .limits import Limits
 from .request import format_option
 
 __all__ = [
+    "CSV_NUMBERS",
     "add_counter_result_hint",
     "add_ignored_data_hint",
     "add_initial_value_hint",
@@ -44,6 +45,8 @@ __all__ = [
 WRITES = frozenset({"append", "cas", "put", "write"})
 
 OPTION = "with the option {} the history is valid: that may be the initial value"
+
+CSV_NUMBERS = 'a CSV cell such as 12 is read as a number, so write a string of digits with quotes in it, as in """12"""'
 
 LONGEST_NUMBER = 30
 
@@ -164,7 +167,7 @@ def _add_mutex_hint(verdict: Verdict, operations: Sequence[Operation]) -> Verdic
     return verdict
 
 
-def add_type_mismatch_hint(verdict: Verdict, operations: Sequence[Operation]) -> Verdict:
+def add_type_mismatch_hint(verdict: Verdict, operations: Sequence[Operation], *, is_csv: bool = False) -> Verdict:
     """Add a hint to an invalid verdict if a value was written as a number or boolean and read as a string, or the reverse."""
     if verdict.status is not Status.INVALID or verdict.evidence is None:
         return verdict
@@ -177,7 +180,8 @@ def add_type_mismatch_hint(verdict: Verdict, operations: Sequence[Operation]) ->
         if value not in given and (other := next((one for one in others if one in given), None)) is not None:
             text, plain = (value, other) if isinstance(value, str) else (other, value)
             kind = "a truth value" if isinstance(plain, bool) else "a number"
-            return append_hint(verdict, f"{render(plain)} is {kind} and {render(text)} a string, so they differ: record both with one type")
+            advice = CSV_NUMBERS if is_csv and not isinstance(plain, bool) else "record both with one type"
+            return append_hint(verdict, f"{render(plain)} is {kind} and {render(text)} a string, so they differ: {advice}")
     return verdict
 
 

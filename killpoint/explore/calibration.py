@@ -28,6 +28,7 @@ import msgspec
 from msgspec import UNSET
 
 from ..properties.history import Observe
+from ..sim.base.disk_points import name_disk_point
 from ..sim.base.run_options import FULL, RunOptions
 from ..sim.base.thread_observer import ThreadObserver, observe_threads
 from ..sim.fault import draw_from_mix
@@ -652,4 +653,4 @@ def injection_point_hits(trace: Sequence[TraceEvent], scenario: type[Scenario]) 
             case "send" | "deliver":
                 yield event, InjectionPoint(phase, role, "message", event.kind)
             case "disk":
-                yield event, InjectionPoint(phase, role, "disk", f"disk:{event.detail['operation']}")
+                yield event, InjectionPoint(phase, role, "disk", name_disk_point(str(event.detail["operation"])))

@@ -16,6 +16,7 @@ from stat import S_ISDIR
 import trio
 
 from ..properties._support.syncing import sync_path
+from ..sim.base.disk_points import list_disk_points
 from ..sim.fs.paths import decode, fail
 
 __all__ = ["RealDisk"]
@@ -30,7 +31,7 @@ class RealDisk:
 
     async def _begin_operation(self, operation: str, path: str) -> Path:
         await trio.lowlevel.checkpoint()
-        self._hit("disk", f"disk:{operation}")
+        self._hit(*list_disk_points(operation))
         return self._real_path(path)
 
     def _real_path(self, path: str) -> Path:

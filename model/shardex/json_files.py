@@ -14,6 +14,7 @@ from typing import Any
 import msgspec
 
 from .errors import InputError
+from .expansion import ExpansionLimit
 
 __all__ = ["read_values"]
 
@@ -79,9 +80,9 @@ def _open_text(path: Path, file: io.BufferedReader) -> io.TextIOBase:
     stream: Any = file
     magic = file.peek(4)[:4]
     if magic.startswith(b"\x1f\x8b"):
-        stream = io.BufferedReader(gzip.GzipFile(fileobj=file))
+        stream = io.BufferedReader(ExpansionLimit(path, file, gzip.GzipFile(fileobj=file)))
     elif _ZSTD_FRAME.match(magic):
-        stream = io.BufferedReader(_ZstdFile(path, file))
+        stream = io.BufferedReader(ExpansionLimit(path, file, _ZstdFile(path, file)))
     magic = stream.peek(4)[:4]
     if magic.startswith((b"\x93NUM", b"PK\x03\x04", b"BZh", b"\xfd7zX")):
         raise InputError(f"{path} must be decompressed first; a numpy file also needs the suffix .npy or .npz")

@@ -18,6 +18,7 @@ import numpy as np
 from numpy.lib import format as npy
 
 from .errors import InputError
+from .expansion import check_expansion
 from .postings import rows_per_portion
 
 __all__ = ["RowBatch", "read_portions"]
@@ -89,6 +90,7 @@ def _open_arrays(path: Path, stack: ExitStack) -> dict[str, _NumpyArrayFile]:
     if not file.peek(2).startswith(b"PK"):
         return {"": _NumpyArrayFile(file, path.stat().st_size)}
     archive = stack.enter_context(zipfile.ZipFile(file))
+    check_expansion(path, path.stat().st_size, sum(member.file_size for member in archive.infolist()))
     arrays = {}
     for member in archive.infolist():
         array = arrays[member.filename.removesuffix(".npy")] = _NumpyArrayFile(stack.enter_context(archive.open(member)), member.file_size)

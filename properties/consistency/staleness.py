@@ -22,6 +22,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Callable, Hashable, Iterable, Sequence
 from dataclasses import dataclass, field, replace
+from typing import ClassVar
 
 import msgspec
 
@@ -38,7 +39,7 @@ from ..models.registers import Register
 from ..models.revealing import find_revealing
 from ..models.user_model import guard_specification
 from ..specification import Call, Refusal, Specification, SpecificationError, State, call_of
-from ..verdict import Monitor, Status, Verdict, type_line
+from ..verdict import Monitor, Status, Verdict, require_unit, type_line
 from .accesses import Access, RegisterAccesses, build_evidence, extract_accesses, format_noted_operations
 
 __all__ = ["BoundedStaleness", "KAtomic"]
@@ -72,6 +73,7 @@ class BoundedStaleness:
     seconds: float = 1.0
     budget: int | None = DEFAULT_BUDGET
     functions: frozenset[str] | None = None
+    measures_durations: ClassVar[bool] = True
 
     def __post_init__(self) -> None:
         if not 0 <= self.seconds < float("inf"):
@@ -98,7 +100,9 @@ class BoundedStaleness:
 
         Raises:
             SpecificationError: The specification does not define an operation, or does not identify its reads.
+            HistoryError: The history's file names no unit of time.
         """
+        require_unit(self, operations)
         chosen = [one for one in operations if self.functions is None or one.function in self.functions]
         chosen = [*mark_rejections(self.specification, chosen)]
         if (settled := settle_absence(self.specification, chosen)) is not self.specification:

@@ -72,6 +72,11 @@ class RevocationEnforced:
             raise ValueError(f"RevocationEnforced: `within` is a finite number of seconds, at least 0, and not {self.within!r}")
 
     @property
+    def measures_durations(self) -> bool:
+        """Whether it has a limit in seconds.  See `Property`."""
+        return bool(self.within)
+
+    @property
     def name(self) -> str:
         """The name used in verdicts."""
         return "RevocationEnforced"

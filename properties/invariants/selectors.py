@@ -11,7 +11,10 @@ __all__ = ["NEVER_CALM", "SHOWN", "Pairing", "Selector", "arguments_of", "exempt
 __all__ += ["selector_name"]
 
 type Selector = Callable[[Operation], Iterable[Value] | None]
-"""A function that returns an operation's items, or None if it does not apply to the operation.  An empty result means "found no items"."""
+"""A function that returns an operation's items, or None if it does not apply to the operation.  An empty result means "found no items".
+
+It also gets the calls that have failed or timed out, which have no result.
+"""
 
 SHOWN = 8
 """The number of items, hosts or operations that a message lists before it ends with `and N more`."""

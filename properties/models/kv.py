@@ -8,7 +8,16 @@ from copy import copy
 from dataclasses import dataclass
 
 from ..history import FAIL, Operation, Value, render
-from ..specification import ArgumentError, Call, Refusal, Specification, SpecificationError, State, UnknownFunctionError, call_of
+from ..specification import (
+    ArgumentError,
+    Call,
+    NotStringError,
+    Refusal,
+    Specification,
+    State,
+    UnknownFunctionError,
+    call_of,
+)
 from .attempts import Lock
 from .string_states import Prefixes, is_missed_delete
 
@@ -71,8 +80,7 @@ class KeyValue(Specification):
             return value
         if isinstance(state, str | None) and isinstance(value, str):
             return (state or "") + value
-        remedy = "in a scenario, draw the values with unique.text()"
-        raise SpecificationError(f"{self.name}: append joins strings, not {render(state)} and {render(value)} ({remedy})")
+        raise NotStringError(f"{self.name}: append joins strings, not {render(state)} and {render(value)}")
 
     def may_enable(self, state: State, call: Call, other: Call) -> bool:
         """Return True if `other` may append a missing piece of the value that the get `call` returned, or reset the key to a prefix of it."""

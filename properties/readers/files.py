@@ -135,7 +135,9 @@ def _call_reader(file: io.BufferedReader, head: bytes, name: str, *, gaps: bool,
     if EDN_OPERATION.match(head) or VECTOR.match(head):
         return read_edn(file, name, gaps=gaps, ignored=ignored, halt=halt)
     if header := find_header(head):
-        return read_table(file, header, name, gaps=gaps, ignored=ignored, halt=halt)
+        history = read_table(file, header, name, gaps=gaps, ignored=ignored, halt=halt)
+        history.is_csv = True
+        return history
     if is_log(head) or LOGGED.search(head):
         return read_log(file, name, halt=halt)
     if SCHEDULE.match(head):

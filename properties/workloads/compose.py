@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from .._support.interruption import keep_violation
 from ..history import Event, Operation, is_revocation
 from ..specification import SpecificationError
-from ..verdict import Monitor, Periodic, Property, Status, Verdict, select_for, takes_revocations
+from ..verdict import Monitor, Periodic, Property, Status, Verdict, require_unit, select_for, takes_revocations
 
 __all__ = ["Compose", "composed", "judge_parts"]
 
@@ -91,6 +91,11 @@ class Compose:
         """The name shown in verdicts, such as `Compose(Bank, Stats)`."""
         return f"Compose({', '.join(prop.name for prop in self.properties)})"
 
+    @property
+    def measures_durations(self) -> bool:
+        """Whether any of the properties does.  See `Property`."""
+        return any(getattr(prop, "measures_durations", False) for prop in self.properties)
+
     def start(self) -> Monitor:
         """Return a new monitor that feeds each event to every property."""
         return _ComposeMonitor(self)
@@ -101,6 +106,7 @@ class Compose:
         Raises:
             SpecificationError: A property needs the events of a run, or rejects an operation.
         """
+        require_unit(self, operations)
         given = [*operations]
         judges = []
         for prop in self.properties:

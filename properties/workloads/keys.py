@@ -15,7 +15,7 @@ from ..isolation import Isolation
 from ..linearizability.linearizations import Part
 from ..models.independent import operations_by_key
 from ..models.revealing import READING_TRANSACTIONS
-from ..verdict import Monitor, Status, Verdict
+from ..verdict import Monitor, Status, Verdict, require_unit
 from .compose import judge_parts
 from .findings import count_noun
 from .workload import Workload, WorkloadMonitor
@@ -47,6 +47,11 @@ class ByKey:
         return getattr(self.each, "judges_final_state", False)
 
     @property
+    def measures_durations(self) -> bool:
+        """The declaration of the wrapped property.  See `Property`."""
+        return getattr(self.each, "measures_durations", False)
+
+    @property
     def name(self) -> str:
         """The name shown in verdicts, such as `SetFull by key`."""
         return f"{self.each.name} by key"
@@ -72,6 +77,7 @@ class ByKey:
         Raises:
             SpecificationError: An operation has no key, or the wrapped property rejects it.
         """
+        require_unit(self, operations)
         return self.decided(operations)[0]
 
     def decided(self, operations: Iterable[Operation]) -> tuple[Verdict, Sequence[Part]]:

@@ -37,7 +37,7 @@ from ..judged import Need, list_attempted_need
 from ..models.revealing import RevealingOperations
 from ..rejections import rejected
 from ..specification import SpecificationError
-from ..verdict import Monitor, Verdict
+from ..verdict import Monitor, Verdict, require_unit
 from .findings import Findings, count_noun, describe_completion
 from .shapes import as_mapping, malformed_error
 from .workload import Workload, events
@@ -88,6 +88,7 @@ class Lease(Workload):
     functions: ClassVar[frozenset[str]] = frozenset({"acquire", "renew", "release", "write"})
     revealing: ClassVar[tuple[str, ...]] = ("acquire", "renew", "write")
     lasting: ClassVar[frozenset[str]] = frozenset(KINDS)
+    measures_durations: ClassVar[bool] = True
 
     def __post_init__(self) -> None:
         if (self.duration is not None and not self.duration > 0) or not self.bound >= 0:
@@ -126,6 +127,7 @@ class Lease(Workload):
         Raises:
             SpecificationError: A lease operation is malformed.
         """
+        require_unit(self, operations)
         given = sorted(operations, key=attrgetter("invoked"))
         chosen = rejected([one for one in given if one.function in self.functions], self.functions)
         if not chosen:

@@ -21,7 +21,7 @@ from ..models.revealing import RevealingOperations
 from ..models.user_model import check_outcome_types
 from ..specification import SpecificationError
 from ..values.nan import NAN_ADVICE, contains_nan
-from ..verdict import Monitor, Status, Verdict
+from ..verdict import Monitor, Status, Verdict, require_unit
 
 __all__ = ["NO_FINAL_READ", "Workload", "WorkloadMonitor", "events"]
 
@@ -39,6 +39,7 @@ class Workload(ABC):
         unfit: Functions that change the object in ways that the checker does not model.  A history with one is rejected.
         lasting: The evidence kinds that no later operation can repair.  They end a run early.
         judges_final_state: The evidence kinds that more time to recover could prevent.  See `Property`.
+        measures_durations: Whether it compares times with a number of seconds.  See `Property`.
         revealing: The functions whose results can show a violation.  A search needs one of them to succeed.  Empty means any function.
     """
 
@@ -46,6 +47,7 @@ class Workload(ABC):
     unfit: ClassVar[frozenset[str]] = frozenset()
     lasting: ClassVar[frozenset[str]] = frozenset()
     judges_final_state: ClassVar[frozenset[str]] = frozenset()
+    measures_durations: ClassVar[bool] = False
     revealing: ClassVar[tuple[str, ...]] = ()
     _kp_needs_writes: ClassVar[bool] = True
     _kp_checker_kind = "workload"  # see `registry.Checker.kind`
@@ -78,6 +80,7 @@ class Workload(ABC):
         Raises:
             SpecificationError: An operation is malformed, or its function is in `unfit`.  Or a NaN in an argument may explain a violation.
         """
+        require_unit(self, operations)
         given = check_outcome_types(operations)
         self.refuse_unfit(given)
         chosen = [one for one in given if self.functions is None or one.function in self.functions]

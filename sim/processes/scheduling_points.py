@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING
 
 from ...properties.history import Value
 from ..base.decisions import StepNoise
+from ..base.disk_points import list_disk_points
 from ..engines.delays import Allowance
 from ..injecting.targeting import CHILD_POINT
 from ..recording.digest import Tag
@@ -93,7 +94,7 @@ class SchedulingPoints:
         if engine.poisoned:
             raise HostKilledError
         if is_change:
-            events += ["disk", f"disk:{call}"]
+            events += list_disk_points(call)
             machine.disk_operations += 1
             machine.count_hit(events[-1])
         if machine.armed:

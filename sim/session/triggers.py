@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 
 __all__ = ["TriggerQueue"]
 
-_EFFECTS = frozenset(("send", "disk:write", "disk:append", "disk:truncate", "disk:rename", "disk:remove", "disk:fsync"))
+_EFFECTS = frozenset(("send", "disk:write_at", "disk:append", "disk:truncate", "disk:rename", "disk:remove", "disk:fsync"))
 _EFFECTS |= {"disk:fsync_directory"}
 _GAP = 1.37e-6
 """The seconds between a fault and the ends of those that it replaces.  Within one instant, a pinned schedule could not keep their order."""

@@ -1,5 +1,6 @@
-"""No file holds a secret, unless the replay of a failure needs it and has no other source."""
+"""No file holds a secret.  A failure's file names its source, or a variable that the replay asks for."""
 
+import re
 import warnings
 from base64 import b64encode
 from dataclasses import dataclass, field
@@ -14,12 +15,13 @@ from hypothesis import strategies as st
 from hypothesis.database import DirectoryBasedExampleDatabase
 from hypothesis.stateful import initialize
 
-from killpoint import ClusterMachine, Failed, Run, Scenario, faults, load, operation
+from killpoint import ClusterMachine, Failed, Run, Scenario, faults, load, operation, unique
 from killpoint.explore.campaign.batch import Campaign, run_batch
 from killpoint.explore.crashes.results import SweepTally, SweepViolation, save_sweep_state
 from killpoint.explore.safeguards.jobs import _summarize
 from killpoint.explore.safeguards.progress import Progress
 from killpoint.explore.storage.secret_check import find_needed_secret, find_secret, mask_results, strip_secrets
+from killpoint.explore.storage.withholding import withhold_secrets
 from killpoint.properties._secrets import content, masking
 from killpoint.properties._support.unmasked_files import check_folder
 from killpoint.properties.graph import graph_of, write_graphml
@@ -169,10 +171,49 @@ def test_a_failure_replays_with_the_position_of_a_listed_secret(killpoint):
 
 
 @pytest.mark.slow
-def test_a_failure_warns_of_a_secret_without_a_source(killpoint):
+def test_a_failure_stores_a_label_for_a_secret_without_a_source(killpoint, monkeypatch):
     ended = killpoint("explore", f"{__file__}:Drawing", "--seed=1", "--jobs=1")
-    assert "holds a secret in `api_key`, which its replay needs" in ended.out
-    assert load(list_leaks(TOKEN)[0]).comparison == "same failure"
+    assert (ended.code, list_leaks(TOKEN)) == (1, [])
+    path = min(Path(".killpoint").glob("*.json"), key=lambda each: len(each.name))
+    [variable] = re.findall(r"KILLPOINT_SECRET_\w+", path.read_text())
+    monkeypatch.setenv(variable, f"{TOKEN}0")
+    assert load(path).record.failure is not None
+
+
+def save_calls(*items, scenario=Service):
+    schedule = Schedule(f"{__file__}:Service", 1, tuple(Call(0.1, "c1", "send", {"item": item}) for item in items))
+    codec.write(Path("saved"), withhold_secrets(schedule, scenario))
+    return schedule
+
+
+def test_each_secret_of_an_argument_gets_its_own_label_and_the_rest_is_kept(monkeypatch):
+    schedule = save_calls(*({"api_key": TOKEN + end, "amount": amount} for end, amount in (("", 1), ("x", 2), ("", 3))))
+    assert list_leaks(TOKEN) == []
+    with pytest.raises(codec.ScheduleError, match="set the variable 'KILLPOINT_SECRET_API_KEY'"):
+        codec.read(Path("saved"), Service)
+    monkeypatch.setenv("KILLPOINT_SECRET_API_KEY", TOKEN)
+    monkeypatch.setenv("KILLPOINT_SECRET_API_KEY_2", f"{TOKEN}x")
+    assert codec.read(Path("saved"), Service).schedule.actions == schedule.actions
+
+
+@pytest.mark.parametrize("item", [{"api_key": TOKEN.encode()}, Card("ash", TOKEN), Card(WORD, TOKEN), f"Bearer {TOKEN}"])
+def test_no_form_of_an_argument_keeps_a_secret_without_a_source(item):
+    save_calls(item)
+    assert "KILLPOINT_SECRET_" in Path("saved").read_text()
+    assert list_leaks(TOKEN) == list_leaks() == []
+
+
+def test_a_unique_value_under_the_name_of_a_secret_still_replays():
+    password = unique.text()
+
+    class Registering(Service):
+        @operation(item=[{"password": password}])
+        async def send(self, client, item): ...
+
+    item = {"password": password.make_value(123456)}
+    assert find_secret(item)
+    schedule = save_calls(item, scenario=Registering)
+    assert codec.read(Path("saved"), Registering).schedule.actions == schedule.actions
 
 
 @pytest.mark.medium

@@ -42,7 +42,7 @@ class Changing(OneServer):
 
 def test_points_are_distinguished_by_declared_roles_and_phases() -> None:
     found = calibrate(Changing).points
-    assert InjectionPoint("starting", "", "disk", "disk:write") in found
+    assert InjectionPoint("starting", "", "disk", "disk:write_at") in found
     assert InjectionPoint("working", "leader", "killpoint", "tick") in found
     assert InjectionPoint("", "", "killpoint", "unreached") in found
     assert {(crossing.phase, crossing.role) for crossing in found} <= {("", ""), ("starting", ""), ("working", "leader")}

@@ -105,7 +105,7 @@ def test_calibration_ends_in_the_middle_of_a_busy_run(monkeypatch):
     scenario = type("Busy", (make_scenario([]),), {"hosts": {"a": busy}})
     list(calibrate(scenario).observe())
     assert len(writes) <= 100
-    assert "disk:write" in {point.event for point in calibrate(scenario).points}
+    assert "disk:write_at" in {point.event for point in calibrate(scenario).points}
     assert len(writes) <= 300  # the run for the host's recovery has a budget before the kill, and one after it
     assert observe_run(generate(scenario, 0, 0), scenario).events == 100
 

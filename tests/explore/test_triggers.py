@@ -72,7 +72,7 @@ def test_a_fault_waits_for_the_one_before_and_then_for_the_restart():
     second = Inject(0.05, Pause(target="any", duration=0.1), Trigger("any", "restart"))
     record = run_with(kill_at("sync"), second)
     assert list_pinned(record) == [(1.0, "b"), (1.0, "b")]
-    assert record.pinned.actions[1].boundary.event == "disk:write"
+    assert record.pinned.actions[1].boundary.event == "disk:write_at"
 
 
 def test_a_trigger_survives_saving():

@@ -95,7 +95,7 @@ def test_a_service_that_knows_nothing_of_killpoint_is_killed_in_the_middle_of_a_
     assert put.operation == "put"
     assert isinstance(kill, Inject)
     assert kill.boundary is not None
-    assert kill.boundary.event in ("disk:write", "disk")
+    assert kill.boundary.event in ("disk:write_at", "disk")
 
 
 MIX = "faults.kills() | faults.power_losses()"

@@ -97,7 +97,7 @@ def test_each_client_keeps_its_cookies(post):
 
 
 def test_a_given_cookie_replaces_the_stored_one(post):
-    record = post(("c1", f"{WEB}/login", WEB), cookies={"user": "bob"}, follow_redirects=False)
+    record = post(("c1", f"{WEB}/login", WEB), cookies={"user": "bob"}, follow_redirects=False, accept=303)
     assert list_results(record) == [(2, "", "user=bob")]
 
 

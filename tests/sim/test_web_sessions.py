@@ -116,7 +116,7 @@ def test_a_set_up_names_the_server_that_never_came(play):
 @pytest.mark.parametrize(("cookie", "sent"), [("sid=new", "sid=new None"), ("sid=; Max-Age=0", "None None")])
 def test_a_server_replaces_or_deletes_a_given_cookie_before_its_redirect(play, cookie, sent):
     def script(http):
-        return (yield http.post(WEB, cookies={"sid": "old"}, headers={"X-Cookie": cookie, "X-Redirect": "/shop"})).text
+        return (yield http.post(WEB, cookies={"sid": "old"}, headers={"X-Cookie": cookie, "X-Redirect": "/shop"}, accept=302)).text
 
     assert list_results(play(script)) == [sent]
 
@@ -130,22 +130,22 @@ def redirect(*hops):
     ("method", "hops", "result"),
     [
         ("POST", (301, 200), "info"),
-        ("POST", (302, 200), "GET "),
-        ("POST", (303, 200), "GET "),
+        ("POST", (302, 200), "info"),
+        ("POST", (303, 200), "info"),
         ("POST", (307, 308, 200), "POST item"),
         ("POST", (308, 301, 200), "info"),
         ("POST", (301, 303, 200), "info"),
-        ("POST", (307, 302, 200), "GET "),
-        ("POST", (303, 301, 200), "GET "),
+        ("POST", (307, 302, 200), "info"),
+        ("POST", (303, 301, 200), "info"),
         ("POST", (303, 500), "info"),
         ("PUT", (301, 200), "PUT item"),
         ("PUT", (302, 200), "info"),
         ("PUT", (301, 302, 200), "info"),
-        ("PUT", (303, 200), "GET "),
+        ("PUT", (303, 200), "info"),
         ("GET", (301, 302, 200), "GET "),
     ],
 )
-def test_a_write_is_ok_only_if_no_redirect_dropped_it(play, method, hops, result):
+def test_a_write_is_ok_only_if_each_redirect_sent_it_again(play, method, hops, result):
     def script(http):
         return (yield http.request(method, redirect(*hops), content=None if method == "GET" else "item")).text
 
@@ -161,11 +161,14 @@ def test_a_write_is_ok_only_if_no_redirect_dropped_it(play, method, hops, result
         (301, {"follow_redirects": False}, "info"),
         (307, {"follow_redirects": False}, "info"),
         (307, {"follow_redirects": False, "accept": 307}, None),
-        (302, {"follow_redirects": False}, None),
-        (303, {"follow_redirects": False}, None),
+        (302, {"follow_redirects": False}, "info"),
+        (302, {"follow_redirects": False, "accept": 302}, None),
+        (302, {"accept": 302}, None),
+        (303, {"accept": 302}, "info"),
+        (303, {"accept": 303}, None),
     ],
 )
-def test_an_unfollowed_redirect_acknowledges_only_by_its_status_or_by_accept(play, status, options, result):
+def test_a_redirect_acknowledges_a_write_only_if_accept_names_it(play, status, options, result):
     def script(http):
         yield http.post(redirect(status, 200), **options)
 
@@ -184,7 +187,7 @@ def test_an_operation_may_follow_a_redirect_itself(play, second, result):
 @pytest.mark.parametrize(("status", "result"), [(303, "info"), (307, "fail")])
 def test_the_error_of_a_later_page_does_not_undo_a_write(play, status, result):
     def script(http):
-        yield http.post(redirect(status, 404), accept=404)
+        yield http.post(redirect(status, 404), accept=(303, 404))
         raise Failed
 
     assert list_results(play(script)) == [result]
@@ -197,42 +200,28 @@ def test_a_body_that_cannot_be_sent_again_is_unknown():
     assert list_results(run_site(send)) == ["info"]
 
 
-@pytest.mark.parametrize("play", ["blocking"], indirect=True)
-@pytest.mark.parametrize(
-    ("path", "target", "status", "options", "codes"),
-    [
-        ("/orders", "/accounts/login/", 302, {}, ["login-redirect"]),
-        ("/orders", "/login?next=/orders", 303, {}, ["login-redirect"]),
-        ("/orders", "/users/sign_in", 302, {"follow_redirects": False}, ["login-redirect"]),
-        ("/orders", "/anmelden?next=%2Forders", 302, {}, ["login-redirect"]),
-        ("/orders", "/thanks?next=%2Forders", 303, {}, []),
-        ("/orders", "/login", 302, {"accept": 302}, []),
-        ("/orders", "/authors/1", 302, {}, []),
-        ("/logout", "/login", 302, {}, []),
-        ("/register", "/login", 302, {}, []),
-        ("/orders", "/orders/", 302, {}, ["ambiguous-redirect"]),
-        ("/orders", "https://web/orders", 302, {"follow_redirects": False}, ["ambiguous-redirect"]),
-        ("/orders", "/orders/", 303, {}, []),
-        ("/orders", "/orders", 302, {}, []),
-    ],
-)
-def test_the_target_of_a_redirect_only_warns(play, path, target, status, options, codes):
-    def script(http):
-        yield http.post(WEB + path, headers={"X-Redirect": target, "X-Status": str(status)}, **options)
-
-    record = play(script)
-    assert list_results(record) == [None]
-    assert [doubt.code for doubt in record.doubts] == codes
-
-
-def test_a_write_that_is_repeated_after_a_login_has_no_doubt(play):
+def test_a_write_that_was_sent_to_a_login_page_names_the_status_to_accept(play):
     def script(http):
         yield http.post(WEB, headers={"X-Redirect": "/login"})
-        yield http.post(WEB)
 
-    record = play(script)
-    assert list_results(record) == [None]
-    assert not record.doubts
+    [call] = play(script).history.operations
+    assert call.outcome == "info"
+    assert "was redirected to /login, and not sent again; send it there, or pass accept=302" in call.error
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize(("accept", "is_named"), [((), True), (409, False)])
+def test_a_call_that_is_never_answered_names_the_status_that_was_not_accepted(accept, is_named):
+    def send(self, client):
+        client.http.get(redirect(409), accept=accept)
+        raise Unknown("conflict")
+
+    def read(self, client):
+        client.http.get(WEB)
+
+    record = run_site(send, Call(2.0, "c1", "read"), read=operation()(read), check_hangs=True)
+    [remedy] = [mark.remedy for mark in record.marks.values() if mark.is_unanswered]
+    assert ("pass `accept=409`" in remedy) is is_named
 
 
 @pytest.mark.parametrize(

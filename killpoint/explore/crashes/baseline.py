@@ -13,6 +13,7 @@ import msgspec
 
 from ...properties.history import History
 from ...properties.verdict import Status
+from ...sim.base.disk_points import WRITE
 from ...sim.base.marks import make_mark
 from ...sim.interpose import current as running
 from ...sim.record import Record
@@ -166,7 +167,7 @@ class _ArmedEverywhere(dict[str, Any]):
 
     def get(self, event: str, default: Any = None) -> Any:
         """Return the triggers that wait for this event."""
-        return default if event in ("disk", UNSYNCED) else (_Trigger(self._trunk, event),)
+        return default if event in ("disk", WRITE, UNSYNCED) else (_Trigger(self._trunk, event),)
 
 
 class _Trigger:

@@ -1,7 +1,7 @@
 """Keep secrets out of files.  A secret is whatever a report would mask or leave out, even if the user has asked to see secrets.
 
 - Text for readers is masked.
-- The schedule of a failure names the source of a secret instead (`withholding.py`).  The report warns of one that has no source.
+- The schedule of a failure names the source of a secret instead (`withholding.py`), or a label if it has none.
 - The schedule of any other run is not saved unasked if its replay needs a secret.
 - A file that the user has asked for stays exact, with a warning (`write_unmasked`).
 - A result with a secret is not cached.

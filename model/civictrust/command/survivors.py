@@ -17,7 +17,7 @@ from .epochs import read_epoch
 from .errors import BadInputError
 from .installation import CLUSTER, DATA, LOG, NODE, Cluster, Node, parse_address, read
 
-__all__ = ["RunningNode", "Survivors", "find_survivors", "refuse_old_majority", "refuse_shared_log"]
+__all__ = ["RunningNode", "Survivors", "describe_moves", "find_survivors", "refuse_old_majority", "refuse_shared_log"]
 
 Place = tuple[str, str]
 """The name and the address of a process."""
@@ -37,11 +37,13 @@ class Survivors(NamedTuple):
     Attributes:
         nodes: The nodes at this folder's addresses, by name.
         log_nodes: The nodes at the transparency log's addresses.  The log stops them when it learns of a later epoch.
+        log_places: Those addresses, or none if the log does not answer.
         log_epoch: The log's epoch, or 0 if it is unknown.
     """
 
     nodes: Mapping[str, RunningNode]
     log_nodes: Mapping[str, RunningNode]
+    log_places: Sequence[Place]
     log_epoch: int
 
 
@@ -61,7 +63,7 @@ def find_survivors(home: Path, nodes: Sequence[Node]) -> Survivors:
                 log_places += addresses
     all_reports = reports | _request_all(nodes[0].cluster, [place for place in log_places if place not in reports])
     log_nodes = _read_nodes({place: all_reports[place] for place in log_places})
-    return Survivors(_read_nodes(reports), log_nodes, log_epoch)
+    return Survivors(_read_nodes(reports), log_nodes, log_places, log_epoch)
 
 
 def refuse_old_majority(nodes: Mapping[str, RunningNode], epoch: int) -> None:
@@ -81,6 +83,19 @@ def refuse_shared_log(log_nodes: Mapping[str, RunningNode], epoch: int) -> None:
             f"and would stop for good; for a trial, copy {LOG}/{NODE} here and run civictrust address {LOG}=HOST:PORT; "
             "to replace those nodes, stop them or add --stop-old-nodes"
         )
+
+
+def describe_moves(home: Path, nodes: Sequence[Node], log_places: Sequence[Place]) -> str:
+    """Return the step that tells the transparency log where `nodes` are, or "" if it knows.  Its answers go only to its own addresses."""
+    known = dict(log_places)
+    if not known and (home / LOG / NODE).exists():
+        known = dict(read(home / LOG / NODE, Node).nodes)
+    addresses = {node.name: node.nodes.get(node.name, node.listen) for node in nodes}
+    moved = [f"{name}={address}" for name, address in addresses.items() if known and known.get(name) != address]
+    if not moved:
+        return ""
+    problem = "the transparency log has other addresses for the nodes, so it would anchor nothing"
+    return f"{problem}; on its machine, run civictrust address {' '.join(moved)} and restart it"
 
 
 def _find_old_majority(nodes: Mapping[str, RunningNode], epoch: int) -> str:

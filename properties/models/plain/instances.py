@@ -25,10 +25,12 @@ from ...values.kinds import SCALARS, is_atomic, is_value
 from .choices import BOUND, Bindings, Placeholder, resolve
 from .containers import DICTS, ORIGINALS
 
-__all__ = ["CollisionError", "Fingerprinter", "InstanceCopier", "find_form"]
+__all__ = ["CollisionError", "Fingerprinter", "InstanceCopier", "find_form", "measure_form"]
 
 _is_flat = SCALARS.issuperset
 _SELF_EQUAL = SCALARS - {float}
+
+_SIZED = frozenset({*DICTS, set, frozenset, list, tuple})
 
 _COPY_HOOKS = frozenset({"__slots__", "__getstate__", "__setstate__", "__reduce__", "__reduce_ex__", "__deepcopy__", "__new__", "__del__"})
 
@@ -155,6 +157,7 @@ class Fingerprinter:
 
     Attributes:
         placeholders: The placeholders in the object.
+        items: The number of items in its containers.
     """
 
     def __init__(self, bound: Bindings | None = None, *, is_ordered: bool, skips_defaults: bool = False, names_types: bool = False) -> None:
@@ -166,6 +169,7 @@ class Fingerprinter:
         self._skips_defaults = skips_defaults
         self._seen: dict[int, tuple[Hashable, object]] = {}
         self.placeholders: dict[Placeholder, None] = {}
+        self.items = 0
 
     def describe(self, value: Any, path: Hashable = None) -> Hashable:
         """Return the form of an object.  A repeated object is described by the `path` of its first occurrence."""
@@ -191,6 +195,8 @@ class Fingerprinter:
         return kind.__name__ if self._names_types else kind, self._describe_parts(value, kind, path)
 
     def _describe_parts(self, value: Any, kind: type, path: Hashable) -> Hashable:
+        if kind in _SIZED:
+            self.items += len(value)
         if kind in DICTS:
             factory = value.default_factory if kind is defaultdict else None
             return self.describe(factory, (path, "default")), self._describe_dict(value, path)
@@ -246,9 +252,15 @@ def _take_apart(value: Any) -> object:
 
 def find_form(value: object, bound: Bindings | None = None, **options: bool) -> Hashable:
     """Return the fingerprint of an object in a tuple, or None if a part is hidden or nested too deeply."""
+    return measure_form(value, bound, **options)[0]
+
+
+def measure_form(value: object, bound: Bindings | None = None, **options: bool) -> tuple[Hashable, int]:
+    """Return the result of `find_form`, and the number of items in the object's containers."""
+    fingerprinter = Fingerprinter(bound, **options)
     try:
-        return (Fingerprinter(bound, **options).describe(value),)
+        return (fingerprinter.describe(value),), fingerprinter.items
     except MemoryError:
         raise
     except Exception:  # noqa: BLE001  # user code may raise anything
-        return None
+        return None, 0

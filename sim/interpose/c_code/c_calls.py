@@ -2,7 +2,7 @@
 
 C code raises no audit event.  So while a world is driven, each extension module and shared library gets *hooks* in place of the functions
 in `_GUARDED` (see `elf.py`).  cffi gets them when it looks a function up.  A hook forwards every call that does not come from a host.
-The calls of libpq and its drivers are simulated instead (see `libpq/`).
+The calls of libpq and its drivers are simulated instead (see `libpq/`), and so are the wall clocks (see `c_clocks.py`).
 
 No exception can pass through C.  The hook therefore records the crash and stops the host itself, makes the call fail, and raises
 `EscapeError` once Python code runs again.
@@ -32,6 +32,7 @@ from .. import escapes
 from ..filesystem.host_files import files_of
 from ..packages import libpq
 from . import elf
+from .c_clocks import CLOCKS, find_clock_hook
 
 if TYPE_CHECKING:
     from ...machine import Machine
@@ -203,12 +204,15 @@ class _Hooks:
         simulated = libpq.find_functions(library.path)
         if simulated and libpq.find_build_error() is not None:
             simulated = {}  # the first connection is then an escape, whose advice has the reason
-        for name, slot in library.open_slots({*_real_functions(), *simulated}):
+        for name, slot in library.open_slots({*_real_functions(), *CLOCKS, *simulated}):
+            hook: int | None = None
             if name in simulated:
                 hook = libpq.make_hook(name, simulated[name], slot.value)
+            elif name in CLOCKS:
+                hook = find_clock_hook(short, name)
             elif name != "dlsym" or short == "_cffi_backend":
                 hook = _make_hook(short, name)
-            else:
+            if hook is None:
                 continue
             self._slots.append((slot, slot.value, hook))
             if self._active:

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from types import FunctionType
 from typing import Any, NamedTuple
 
-__all__ = ["Hiding", "find_hiding"]
+__all__ = ["Hiding", "describe_buffer", "find_hiding", "list_buffers"]
 
 _WRAPPER_NAME = re.compile(r"(?:Secret|Password|Sensitive|Redacted)(?:Str|String|Bytes|Value|Key)?(?:\[.*\])?$")
 _PLACEHOLDER = re.compile(r"(?i)\*\*\*|xxx|\u2022\u2022|(?:redacted|hidden|masked|secret|sensitive|filtered|censored)\b(?![=:])")
@@ -72,3 +72,15 @@ def _list_declared(members: Mapping[str, Any]) -> frozenset[str]:
     for field in members.get("__attrs_attrs__", ()):
         fields[field.name] = field
     return frozenset(name for name, field in fields.items() if getattr(field, "repr", True) is not True)
+
+
+def list_buffers(argument: Any) -> list[bytearray]:
+    """Return the argument if it is a writable buffer, or else the buffers in it if it may be `*args` or `**kwargs`."""
+    kind = type(argument)
+    items = argument if kind is tuple else argument.values() if kind is dict else (argument,)
+    return [item for item in items if type(item) is bytearray]
+
+
+def describe_buffer(buffer: bytearray) -> str:
+    """Return the text for a buffer whose bytes may be uninitialized."""
+    return f"<bytearray of {len(buffer)}>"

@@ -94,6 +94,10 @@ def _send_hidden(value: str, is_wrapped: bool) -> None:
     _send("hidden", value, is_wrapped)
 
 
+def _list_parameters(code: CodeType) -> tuple[str, ...]:
+    return code.co_varnames[: code.co_argcount + code.co_kwonlyargcount + (code.co_flags & _STARRED).bit_count()]
+
+
 @cache
 def _list_variables(code: CodeType) -> dict[int | None, list[list[str]]]:
     """Return the variables of each line, each with the attributes that follow it."""
@@ -199,7 +203,7 @@ class _Function:
         self.is_constructor = name == "__init__" and code.co_argcount > 0
         self.is_subject = f".{code.co_qualname}".replace(".<locals>", "").endswith(f".{subject}")
         self.is_included = only in file
-        self.parameters = code.co_varnames[: code.co_argcount + code.co_kwonlyargcount + (code.co_flags & _STARRED).bit_count()]
+        self.parameters = _list_parameters(code)
         self.secrets = list(filter(MAY_BE_SECRET.search, self.parameters))
         self.has_extras = self.is_finalizer or self.is_import or self.is_constructor or bool(self.secrets)
         self.rest: Any = _await_result if self.is_traced and _names_secret(code) else _ignore
@@ -393,6 +397,7 @@ class _Tracer:
         _send_secrets_of(frame, self.values)
         found, variables = {}, frame.f_locals
         paths = _list_variables(frame.f_code)
+        parameters = _list_parameters(frame.f_code)
         for name, *attributes in (path for line in lines for path in paths.get(line, ())):
             path = [name]
             value = variables[name] if name in variables else frame.f_globals.get(name, sys)
@@ -406,7 +411,8 @@ class _Tracer:
                 path.append(attribute)
                 value = fields[attribute]
             _send_secrets_in(value, path[-1])
-            found[".".join(path)] = self.values.format(value)
+            is_argument = len(path) == 1 and name in parameters
+            found[".".join(path)] = self.values.format_argument(value) if is_argument else self.values.format(value)
         return found
 
     def skip_collection(self, phase: str, _details: object) -> None:

@@ -10,9 +10,9 @@ from types import BuiltinFunctionType, FunctionType, GetSetDescriptorType, Membe
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING or __package__:
-    from .killpoint_hiding import Hiding, find_hiding
+    from .killpoint_hiding import Hiding, describe_buffer, find_hiding, list_buffers
 else:
-    from killpoint_hiding import Hiding, find_hiding
+    from killpoint_hiding import Hiding, describe_buffer, find_hiding, list_buffers
 
 address_of = getattr(getattr(id, "__func__", id), "__wrapped__", id)  # `killpoint_ids.py` may have replaced it
 _PLAIN_MODULES = ("datetime", "decimal", "fractions", "ipaddress", "pathlib", "pathlib._local", "uuid")
@@ -69,6 +69,7 @@ class Values:
         self._on_hidden = on_hidden
         self._hidings: dict[int, tuple[type, Hiding | None]] = {}
         self._is_full = is_full
+        self._buffers: list[bytearray] = []
         self._labels: dict[int, tuple[weakref.ref[object], str]] = {}
 
     def find_label(self, value: object) -> str:
@@ -90,7 +91,14 @@ class Values:
         """Format the arguments of a call.  Hide those that are named like a field of `self` with `repr=False`."""
         hiding = self._find_hiding(type(arguments.get("self")))
         hidden = hiding.declared if hiding and self._on_hidden else ()
-        return {name: self.format(_HIDDEN if name in hidden else value) for name, value in arguments.items()}
+        return {name: self.format_argument(_HIDDEN if name in hidden else value) for name, value in arguments.items()}
+
+    def format_argument(self, value: object) -> str:
+        """Format an argument.  Of a buffer, only the length is shown, because that of `readinto` starts with old memory of the process."""
+        self._buffers = list_buffers(value)
+        text = self.format(value)
+        self._buffers = []
+        return text
 
     def note_hidden(self, value: object) -> list[str]:
         """Report the strings that an object's `repr` hides.  Return the hidden attributes, where "" is a string's own content."""
@@ -123,6 +131,8 @@ class Values:
             return f"{kind.__name__}.{value._name_}"
         if value is _HIDDEN or "" in self.note_hidden(value):
             return "***"
+        if any(value is buffer for buffer in self._buffers):
+            return describe_buffer(value)
         base: Any
         for base in kind.__mro__[-2:]:
             if base is int or base is float:

@@ -135,7 +135,7 @@ def test_a_run_in_which_the_crash_never_comes_is_not_valid(written: Written) -> 
     script = written("short", f"{HEAD}def main(): pass\ndef check(): pass\n")
     calls = workload(script, 0)
     (step,) = CrashSweep(script, calls).plan().route
-    crashes = [Crash(Point(step.point.host, "disk:write", 1, 0.0), KILL)]
+    crashes = [Crash(Point(step.point.host, "disk:write_at", 1, 0.0), KILL)]
     outcome = make_crash_outcome(0, crashes, 0, run(schedule_with(calls, crashes, 0), script))
     assert (outcome.verdict, outcome.reached) == ("unknown", False)
 

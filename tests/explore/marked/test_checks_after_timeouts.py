@@ -376,6 +376,22 @@ def test_an_unclear_error_is_reported_as_not_judged(test):
 
 
 @pytest.mark.medium
+def test_an_unclear_error_fails_a_test_only_if_no_other_run_was_judged():
+    async def count_and_translate(pool):
+        try:
+            await pool.use_briefly()
+        except TimeoutError as error:
+            Mock().count("timeouts")
+            raise SlowError from error
+
+    scenario = mark_with_a_pool(count_and_translate)
+    gaps = GapFinder(scenario, 0)
+    records = [gaps.run(scenario.find_schedules(0).generate(number)) for number in range(40)]
+    assert [doubt.severity for doubt in gaps.list_unjudged()] == ["warning"]
+    assert {doubt.severity for record in records for doubt in find_run_gaps(record, scenario)} == {"unknown"}
+
+
+@pytest.mark.medium
 @pytest.mark.parametrize(("log", "is_unclear"), [(logging.getLogger("pool"), False), (logging, False), (Mock(), True)])
 def test_logging_before_the_translation_of_a_timeout_hides_no_check(log, is_unclear):
     timeouts = []

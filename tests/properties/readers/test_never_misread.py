@@ -3,15 +3,19 @@
 import io
 import json
 from collections.abc import Callable
+from contextlib import nullcontext
+from functools import partial
 from pathlib import Path
 
 import pytest
 from test_histories_of_beginners import FORMS, edn
 
 from killpoint.checking import check
-from killpoint.properties import History, Outcome, Status
+from killpoint.properties import History, HistoryError, Outcome, Status, graph_property, verdict_of
+from killpoint.properties.consistency import BoundedStaleness
 from killpoint.properties.readers import ReadError, read_history
 from killpoint.properties.readers.files import decode
+from killpoint.properties.workloads import Compose, Lease
 from killpoint.properties.writers import export
 
 Row = dict[str, object]
@@ -287,3 +291,30 @@ def test_cells_that_differ_stay_different() -> None:
         history_of(f"{table}99,invoke,write,None\n")
     with pytest.raises(ReadError, match="line 11: this row has 5 cells, but the header has 4 columns"):
         history_of(f"{table}99,invoke,write,1,2\n")
+
+
+@pytest.mark.parametrize(("suffix", "is_refused"), [("", True), ("_ns", False)])
+def test_a_property_that_measures_durations_refuses_a_guessed_unit_itself(suffix: str, is_refused: bool, tmp_path: Path) -> None:
+    file = tmp_path / "history"
+    row: Row = {"client": 1, "op": "write", "value": 7, f"start{suffix}": YEAR_2026 * 10**6, f"end{suffix}": YEAR_2026 * 10**6 + 5}
+    file.write_text(ALL["json lines"]([row]))
+    history = read_history(file)
+    own = graph_property(lambda _graph: True, measures_durations=True)
+    checks = [partial(check, history, own), partial(own.check, history), partial(verdict_of, own, history)]
+    for prop in (BoundedStaleness(), Lease(), Compose(BoundedStaleness())):
+        checks += [partial(verdict_of, prop, history), partial(prop.judge, history.operations)]
+    for run_check in checks:
+        with pytest.raises(HistoryError, match="needs the unit of the times") if is_refused else nullcontext():
+            run_check()
+    assert verdict_of(graph_property(lambda _graph: True), history).status is Status.VALID
+
+
+def test_an_error_says_that_a_cell_was_read_as_a_number(tmp_path: Path) -> None:
+    file = tmp_path / "history.csv"
+    rows = "start,end,client,op,key,value,status\n1,2,c1,append,k,{0}1{0},ok\n3,4,c1,append,k,{0}2{0},ok\n5,6,c2,get,k,{1}12{1},ok\n"
+    file.write_text(rows.format("", ""))
+    with pytest.raises(ReadError, match=r"append joins strings[^(]*.*read as a number") as caught:
+        check(file, "kv")
+    assert "unique" not in str(caught.value)
+    file.write_text(rows.format('"""', '"""'))
+    assert check(file, "kv").status is Status.VALID

@@ -104,7 +104,7 @@ def test_a_lost_update_shrinks_to_two_calls_and_a_delay_at_their_time(script):
 def test_the_search_slows_the_disk_and_spares_the_first_start_and_scratch_files(script):
     scenario = declare_counter(script(COUNTER), faults=faults.kills(), tolerates=1)
     events = {point.event for point in calibrate(scenario).points}
-    assert {"disk:write", "disk:fsync", "disk:remove"} <= events
+    assert {"disk:write_at", "disk:fsync", "disk:remove"} <= events
     assert not {"disk:mkdir", "disk:truncate"} & events
     actions = [action for number in range(8, 15) for action in generate(scenario, 0, number).actions]
     assert any(isinstance(action, Inject) and isinstance(action.fault, faults.SlowDisk) for action in actions)
@@ -248,7 +248,7 @@ def test_a_kill_during_a_delay_shrinks_to_a_kill_at_the_change(script):
     record = run(Schedule("hosts", 0, (kill,), overrides=(delay,), budget="unlimited"), scenario)
     schedule = shrink(scenario, record).schedule
     assert not schedule.overrides
-    assert schedule.actions[0].boundary.event == "disk:write"
+    assert schedule.actions[0].boundary.event == "disk:write_at"
 
 
 @pytest.mark.smoke

@@ -69,7 +69,8 @@ def take_operands(frame: FrameType, function: Function, statement: Statement, va
             continue
         if place.kind == "global" and issubclass(type(place.value), type | FunctionType | ModuleType):
             continue
-        snapshot = values.take(place.value, path[-1])
+        take = values.take_argument if len(path) == 1 and path[0] in function.parameters else values.take
+        snapshot = take(place.value, path[-1])
         if not is_opaque(snapshot) or path[0] not in frame.f_globals:
             found[".".join(path)] = snapshot
     return tuple(found.items())

@@ -15,6 +15,7 @@ from ....report.answers.masking import mask_named
 from ....report.answers.rows import CallRow
 from ....report.formatting import short
 from ....report.value_secrets import note_named_secrets
+from ....sim.processes.guest.killpoint_hiding import describe_buffer, list_buffers
 from ..changes.snapshots import RUNTIME, Copier, Node, format_part, format_snapshot
 from ..changes.tracer import Call, Tracer
 from ..recording import get_type_name
@@ -44,6 +45,7 @@ class Values(Copier):
         self._most_items = math.inf
         self._levels = 2 if self._is_whole else 1
         self._open: set[int] = set()
+        self._buffers: list[bytearray] = []
 
     def take(self, value: object, name: str = "") -> object:
         """Copy the value of a variable.  Of `self`, only the class and the number are kept, unless values are shown in full."""
@@ -63,7 +65,20 @@ class Values(Copier):
     def take_arguments(self, frame: FrameType, call: Call, omitted: Container[str] = ()) -> Named:
         """Copy the arguments of a call that starts."""
         names = [name for name in call.function.parameters if name not in omitted]
-        return tuple((name, self.take(call.function.scope.find(frame, (name,)).value, name)) for name in names)
+        return tuple((name, self.take_argument(call.function.scope.find(frame, (name,)).value, name)) for name in names)
+
+    def take_argument(self, value: object, name: str) -> object:
+        """Copy an argument.  Of a buffer, only the length is kept, because that of `readinto` starts with old memory of the process."""
+        self._buffers = list_buffers(value)
+        snapshot = self.take(value, name)
+        self._buffers = []
+        return snapshot
+
+    def copy(self, value: Any, depth: int = _DEEPEST) -> object:
+        """Return a scalar itself, and a `Node` for any other value."""
+        if self._buffers and any(value is buffer for buffer in self._buffers):
+            return Node("constant", describe_buffer(value))
+        return super().copy(value, depth)
 
     def note_error(self, seen: SeenCall, frame: FrameType, error: object) -> None:
         """Keep an exception, in case it ends a call."""

@@ -20,7 +20,7 @@ from ....sim.world import World
 
 __all__ = ["MilestoneCounter", "Stage"]
 
-_CHANGES = frozenset(f"disk:{name}" for name in ("write", "append", "truncate", "rename", "remove", "fsync", "fsync_directory"))
+_CHANGES = frozenset(f"disk:{name}" for name in ("write_at", "append", "truncate", "rename", "remove", "fsync", "fsync_directory"))
 
 
 @dataclass

@@ -16,7 +16,7 @@ __all__ = ["FEWEST_REPLICAS", "interrupt_catch_up", "list_writers"]
 
 FEWEST_REPLICAS = 3
 """With fewer, a write seldom succeeds while one of them is away."""
-_WRITES = "disk:write", "disk:append"
+_WRITES = "disk:write_at", "disk:append"
 
 
 def list_writers(sites: Iterable[Site]) -> list[str]:

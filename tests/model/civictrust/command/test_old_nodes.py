@@ -204,7 +204,8 @@ def test_a_trial_restore_needs_its_own_log_or_a_request_to_stop_the_old_nodes(tm
         assert "no such file" in trial.run("restore", tmp_path / "backup", "--revocations", tmp_path / "typo").complaint
 
         successor = RealCluster(shutil.copytree(trial.folder, tmp_path / "successor"))
-        assert successor.run("restore", tmp_path / "backup", "--stop-old-nodes").code == 0
+        replaced = successor.run("restore", tmp_path / "backup", "--stop-old-nodes")
+        assert (replaced.code, f"run civictrust address {node_address}" in replaced.output) == (0, True), replaced
         assert trial.run("address", log_address).code == 0
         assert trial.run("restore", tmp_path / "backup").code == 0
 

@@ -11,6 +11,7 @@ import re
 import shlex
 import shutil
 import signal
+import socket
 import subprocess
 import sys
 from argparse import Namespace
@@ -266,3 +267,31 @@ def test_restore(running, tmp_path):
     assert RealCluster(elsewhere).run("keys", "rotate", "herald", "--id", "herald-2").code == 3
     assert RealCluster(elsewhere).run("keys", "rotate", "herald", "--json").json["key"] == "herald-4"
     assert verdicts(running, "herald") == {"signed after the theft": "SUSPECT"}
+
+
+@pytest.mark.slow
+@pytest.mark.smoke
+def test_a_restore_at_a_new_address_waits_until_the_log_knows_it(tmp_path):
+    with cluster(tmp_path / "old", "--nodes", 1) as old:
+        issue(old, "first")
+        assert old.run("checkpoint", tmp_path / "backup").code == 0
+        old.kill("n1")
+        new = RealCluster(shutil.copytree(old.folder, tmp_path / "new", ignore=shutil.ignore_patterns("data", "log", "lock")))
+        with socket.create_server(("127.0.0.1", 0)) as probe:
+            address = f"n1=127.0.0.1:{probe.getsockname()[1]}"
+        assert new.run("address", address).code == 0
+        refused = new.run("restore", tmp_path / "backup")
+        assert (refused.code, f"run civictrust address {address} and restart it" in refused.complaint) == (3, True), refused
+        assert not (new.folder / "n1" / "data").exists()
+
+        assert old.run("address", address).code == 0
+        assert new.run("restore", tmp_path / "backup").code == 3  # The running log still has the old address.
+        old.kill("log")
+        old.start("log")
+        try:
+            assert new.run("restore", tmp_path / "backup").code == 0
+            new.start("n1")
+            issue(new, "second")
+            assert new.run("verify", "first", "second").code == 0
+        finally:
+            new.end()
