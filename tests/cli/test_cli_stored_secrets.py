@@ -327,7 +327,7 @@ def test_a_secret_is_found_wherever_a_stream_is_cut(offset):
 def test_a_requested_file_stays_exact_and_warns_of_its_secret(write, item, capsys):
     write(run(Schedule("", 1, (Call(0.1, "c1", "send", {"item": item}),)), Service), "saved")
     printed = capsys.readouterr().err
-    has_source = item == WORD and "$from" in Path("saved").read_text()
+    has_source = "$from" in Path("saved").read_text()
     assert ("Warning: 'saved' holds a secret" in printed) == (item != "plain" and not has_source)
     assert WORD not in printed
     assert masking.MASK not in Path("saved").read_text()

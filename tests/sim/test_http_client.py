@@ -92,7 +92,7 @@ def test_an_accepted_status_is_returned(post):
 
 
 def test_each_client_keeps_its_cookies(post):
-    record = post(("c1", f"{WEB}/login"), ("c1", WEB), ("c2", WEB), data={"a": 1})
+    record = post(("c1", f"{WEB}/login"), ("c1", WEB), ("c2", WEB), data={"a": 1}, accept=303)
     assert list_results(record) == [(2, "", "user=ada"), (3, "a=1", "user=ada"), (4, "a=1", None)]
 
 
@@ -127,7 +127,7 @@ def test_a_request_during_the_handling_of_a_failure_makes_it_unknown():
 
 
 def test_requests_leave_no_log_lines(post):
-    record = post(("c1", f"{WEB}/login"))
+    record = post(("c1", f"{WEB}/login"), accept=303)
     assert record.history.operations[0].ok
     assert not [line for line in record.logs if line.host == "c1"]
 

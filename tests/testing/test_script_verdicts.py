@@ -56,7 +56,7 @@ def test_a_stall_that_the_probe_of_another_write_ends_fails_a_script_and_its_rep
     assert restart(Issuing).failure is None
     record = restart(Forgetting)
     assert "so issue was probed alone" in str(record.failure)
-    saved = codec.decode(codec.encode(record.schedule), "saved").schedule
+    saved = codec.decode(codec.encode(record.schedule).encode(), "saved").schedule
     assert run(saved, Forgetting).failure == record.failure
 
 
@@ -120,4 +120,4 @@ def test_an_append_is_a_write(point, mode, strikes):
 def test_a_write_in_an_earlier_format_still_leaves_out_appends(version, point):
     text = codec.encode(Schedule("Logging", 0, (Inject(0.0, faults.Kill("db"), Boundary("db", "disk:write")),)))
     text = json.dumps({**json.loads(text), "format": f"killpoint.schedule/{version}"})
-    assert codec.decode(text, "saved").schedule.actions[0].boundary.event == point
+    assert codec.decode(text.encode(), "saved").schedule.actions[0].boundary.event == point

@@ -13,6 +13,9 @@ import pytest
 import trio
 from marked_search import find_failure, mark, search
 
+from killpoint.explore.generate import generate
+from killpoint.explore.marked.gaps import GapFinder, find_run_gaps
+
 
 class LeakError(Exception):
     pass
@@ -386,7 +389,7 @@ def test_an_unclear_error_fails_a_test_only_if_no_other_run_was_judged():
 
     scenario = mark_with_a_pool(count_and_translate)
     gaps = GapFinder(scenario, 0)
-    records = [gaps.run(scenario.find_schedules(0).generate(number)) for number in range(40)]
+    records = [gaps.run(generate(scenario, 0, number)) for number in range(40)]
     assert [doubt.severity for doubt in gaps.list_unjudged()] == ["warning"]
     assert {doubt.severity for record in records for doubt in find_run_gaps(record, scenario)} == {"unknown"}
 

@@ -20,7 +20,7 @@ from pathlib import Path
 
 import pytest
 import trio
-from clusters import RealCluster, until
+from clusters import RealCluster, cluster, until
 
 from killpoint.model.civictrust.command.cluster import Client
 from killpoint.model.civictrust.command.installation import NODE, Node, read
