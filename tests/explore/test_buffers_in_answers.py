@@ -42,6 +42,7 @@ def test_an_answer_has_only_the_length_of_a_buffer():
         assert "<bytearray of 10>" in answer
         assert "ZZZ" not in answer
         assert "5a5a5a" not in answer.replace("2e2e2e5a5a5a5a5a5a5a", "")
+    assert "ZZZ" not in str(list(failed.changes_of("buffer")))
     story = str(failed.explain(limit=None))
     assert "ZZZ" not in story
     assert "5a5a5a" not in story.replace("2e2e2e5a5a5a5a5a5a5a", "")

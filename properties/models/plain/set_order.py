@@ -10,7 +10,7 @@ import ast
 import linecache
 import threading
 import warnings
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
@@ -96,7 +96,7 @@ def _walk_code(code: CodeType) -> Iterator[CodeType]:
 
 
 def _identify(code: CodeType) -> tuple[object, ...]:
-    return code.co_qualname, code.co_firstlineno, code.co_freevars
+    return code.co_qualname, code.co_firstlineno, code.co_freevars, code.co_argcount
 
 
 @lru_cache(maxsize=16)
@@ -107,17 +107,19 @@ def _compile_file(filename: str, source: str) -> tuple[dict[tuple[object, ...], 
         _add_hooks(module)
         code = _link_hooks(compile(module, filename, "exec", dont_inherit=True))
         displays = [node.lineno for node in ast.walk(module) if isinstance(node, ast.Set | ast.SetComp)]
-        return {_identify(each): each for each in _walk_code(code)}, displays
+        uses = Counter(map(_identify, _walk_code(code)))  # two lambdas in one line cannot be told apart
+        return {_identify(each): each for each in _walk_code(code) if uses[_identify(each)] == 1}, displays
     return {}, []
 
 
 def _list_referents(value: Any) -> list[Any]:
     """Return the objects that a class or a function of the user's refers to."""
-    if isinstance(value, type):
-        return [] if value.__module__.startswith(("builtins", "killpoint.")) else [*value.__bases__, *vars(value).values()]
-    if isinstance(value, staticmethod | classmethod):
+    kind: type = type(value)  # `isinstance` would ask a lazy proxy for its class
+    if issubclass(kind, type):
+        return [] if str(value.__module__).startswith(("builtins", "killpoint.")) else [*value.__bases__, *vars(value).values()]
+    if kind in (staticmethod, classmethod):
         return [value.__func__]
-    if isinstance(value, property):
+    if kind is property:
         return [value.fget]
     if not _is_users(value):
         return []

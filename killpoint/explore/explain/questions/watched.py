@@ -35,6 +35,7 @@ class Variable:
     snapshot: object = None
     parts: set[int] = field(default_factory=set)
     """The addresses of the copied objects.  They only choose when to compare, so a reused address does no harm."""
+    is_argument: bool = False
 
     def locate(self) -> Place | None:
         """Return the variable as it is now, or None if it is gone or not followed."""
@@ -49,7 +50,7 @@ class PartValues(Values):
     def update(self, variable: Variable, value: object) -> None:
         """Copy the current value of a variable."""
         variable.parts = self._parts = set()
-        variable.snapshot = self.take(value)
+        variable.snapshot = self.take_argument(value, "") if variable.is_argument else self.take(value)
 
     def copy(self, value: Any, depth: int = 0) -> object:
         """Copy a value, and keep its address if it may change."""

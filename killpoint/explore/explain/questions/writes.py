@@ -168,6 +168,7 @@ class _Writes(Recorder):
         variable = self._variables.get(key)
         if variable is None or variable.read is not None:  # that address has a new owner
             variable = self._variables[key] = Variable(place.describe(call.function.code), ".".join(path), call.host)
+            variable.is_argument = len(path) == 1 and path[0] in call.function.parameters
         self.values.update(variable, place.value)
         if not follows or path[-1] != self._name:
             return variable

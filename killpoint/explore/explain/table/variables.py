@@ -121,7 +121,8 @@ class Variables(Listener):
             self._table.asserted[traced.host] = ", ".join(texts)
 
     def _copy_operands(self, frame: FrameType, call: _Call, statement: Statement, depth: int) -> tuple[tuple[str, object], ...]:
-        return tuple((".".join(path), self._copier.copy(call.function.scope.find(frame, path).value, depth)) for path in statement.operands)
+        values = ((path, call.function.scope.find(frame, path).value) for path in statement.operands)
+        return tuple((".".join(path), self._copier.copy(value, depth)) for path, value in values if not _is_buffer(call, path, value))
 
     def _watch(self, frame: FrameType, call: _Call, statement: Statement) -> None:
         """Copy the variables that a statement may change, except for temporary locals."""
@@ -131,6 +132,8 @@ class Variables(Listener):
             if is_temporary and (rebinds or not scope.is_shared(frame, path[0])):
                 continue
             place = scope.find(frame, path)
+            if _is_buffer(call, path, place.value):
+                continue
             if not rebinds and not self._copier.is_container(place.value):  # the object's own method records the change
                 continue
             self._copier.work += _VARIABLE_WORK
@@ -202,3 +205,8 @@ class Variables(Listener):
         event.stack, _ = self._tracer.list_stack(frame, statement.line)
         self._copier.work += _VARIABLE_WORK + _FRAME_WORK * len(event.stack)
         return self._recorder.add(event, self._tracer.world.running.name)
+
+
+def _is_buffer(call: _Call, path: Path, value: object) -> bool:
+    """Return True for a writable buffer in an argument.  That of `readinto` starts with old memory of the process."""
+    return type(value) is bytearray and len(path) == 1 and path[0] in call.function.parameters
