@@ -25,4 +25,4 @@ def rename_command() -> None:
         return
     lines = linecache._getlines_from_code(frame.f_code)  # type: ignore[attr-defined]
     linecache.cache[COMMAND] = sum(map(len, lines)), None, lines, COMMAND
-    _imp._fix_co_filename(frame.f_code, COMMAND)
+    _imp._fix_co_filename(frame.f_code, COMMAND)  # type: ignore[attr-defined]

@@ -62,5 +62,5 @@ def _store(name: str, now: float, first: int, second: int) -> int:
         "time": (first, (seconds,)),
     }[name]
     if output:
-        (ctypes.c_int64 * len(fields)).from_address(output)[:] = fields
+        (ctypes.c_int64 * len(fields)).from_address(output)[:] = list(fields)
     return seconds if name == "time" else 0

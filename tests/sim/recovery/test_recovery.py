@@ -500,11 +500,12 @@ def test_a_rotation_that_breaks_an_operation_fails(broken, kind, duration):
 
 @pytest.mark.medium
 @pytest.mark.parametrize(
-    ("refused", "codes"), [((), []), (("k1",), []), (("put",), ["stuck-operation"]), (("put", "get"), ["no-recovery"])]
+    ("refused", "codes"), [((), []), (("k1",), []), (("put",), ["stuck-operation"]), (("put", "get"), ["stuck-operation"])]
 )
-def test_refusals_after_a_revocation_warn_only_if_a_whole_operation_is_lost(refused, codes):
+def test_refusals_after_a_revocation_are_unknown_only_if_a_whole_operation_is_lost(refused, codes):
     record = play_theft(lambda _host, verb, key: "refused" if verb in refused or key in refused else "done")
     assert summarize(record) == ("valid", codes)
+    assert [doubt.severity for doubt in record.doubts] == ["unknown"] * len(codes)
 
 
 @pytest.mark.medium
