@@ -63,7 +63,7 @@ from .members import choose_restored_members
 from .output import count, show
 from .revocations import read_revocations
 from .roster import list_chosen_members
-from .survivors import describe_moves, find_survivors, refuse_old_majority, refuse_shared_log
+from .survivors import describe_moves, find_survivors, refuse_moves, refuse_old_majority, refuse_shared_log
 from .verify import build_trust
 
 LOST = "later documents and rotations are lost, and so is any later revocation that another folder has recorded"
@@ -97,7 +97,6 @@ def run(options: Namespace) -> int:
     _check_keys(options.cluster)
     leaves = None if rebuild else _read_existing_log(options)
     survivors = find_survivors(options.cluster, nodes)
-    moves = describe_moves(options.cluster, nodes, survivors.log_places)
     notes: list[str] = []
     try:
         with options.file.open("rb") as file:
@@ -120,7 +119,7 @@ def run(options: Namespace) -> int:
                 refuse_old_majority(survivors.nodes, plan.epoch)
                 if not options.stop_old_nodes:
                     refuse_shared_log(survivors.log_nodes, plan.epoch)
-                    _refuse_moves(moves)
+                    refuse_moves(options.cluster, nodes, survivors.log_places)
                 with _undoing_after_error() as written:
                     if rebuild:
                         notes = [*_rebuild_log(log, checkpoint.leaves, ledger, plan.epoch if plan.majority else 0), LOST_LEAVES]
@@ -140,8 +139,8 @@ def run(options: Namespace) -> int:
     reapplied = list(dict.fromkeys(revocation.key for revocation in lost))
     unknown = [key for key in reapplied if ledger.key(key) is None]
     doubts = [*_find_doubts(options.cluster, ledger, log_checked=rebuild or leaves is not None)]
-    if moves:
-        doubts.append(f"WARNING: {moves} once the old nodes have stopped")
+    if moves := describe_moves(options.cluster, nodes, survivors.log_places):
+        doubts.append(f"WARNING: {moves}, once no old node runs")
     claim = "are correctly signed" if doubts else "verify"
     facts = {
         "restored": not problem,
@@ -209,11 +208,6 @@ def _undoing_after_error() -> Iterator[list[Path]]:
                 shutil.rmtree(data, ignore_errors=True)
                 data.mkdir(exist_ok=True)  # a link to another disk must keep its target
         raise
-
-
-def _refuse_moves(moves: str) -> None:
-    if moves:
-        raise BadInputError(f"nothing was restored: {moves}, then repeat this command")
 
 
 def _has_data(folder: Path) -> bool:

@@ -17,7 +17,7 @@ from .epochs import read_epoch
 from .errors import BadInputError
 from .installation import CLUSTER, DATA, LOG, NODE, Cluster, Node, parse_address, read
 
-__all__ = ["RunningNode", "Survivors", "describe_moves", "find_survivors", "refuse_old_majority", "refuse_shared_log"]
+__all__ = ["RunningNode", "Survivors", "describe_moves", "find_survivors", "refuse_moves", "refuse_old_majority", "refuse_shared_log"]
 
 Place = tuple[str, str]
 """The name and the address of a process."""
@@ -87,15 +87,24 @@ def refuse_shared_log(log_nodes: Mapping[str, RunningNode], epoch: int) -> None:
 
 def describe_moves(home: Path, nodes: Sequence[Node], log_places: Sequence[Place]) -> str:
     """Return the step that tells the transparency log where `nodes` are, or "" if it knows.  Its answers go only to its own addresses."""
-    known = dict(log_places)
-    if not known and (home / LOG / NODE).exists():
-        known = dict(read(home / LOG / NODE, Node).nodes)
+    known = dict(log_places) or _read_log_addresses(home)
     addresses = {node.name: node.nodes.get(node.name, node.listen) for node in nodes}
     moved = [f"{name}={address}" for name, address in addresses.items() if known and known.get(name) != address]
     if not moved:
         return ""
-    problem = "the transparency log has other addresses for the nodes, so it would anchor nothing"
+    problem = "the transparency log has other addresses for the nodes, and anchors nothing unless those reach them"
     return f"{problem}; on its machine, run civictrust address {' '.join(moved)} and restart it"
+
+
+def refuse_moves(home: Path, nodes: Sequence[Node], log_places: Sequence[Place]) -> None:
+    """Raise `BadInputError` if the running log has addresses that no file here has.  Its own file may name other routes to the nodes."""
+    moves = describe_moves(home, nodes, log_places)
+    if moves and log_places and dict(log_places) != _read_log_addresses(home):
+        raise BadInputError(f"nothing was restored: {moves}, then repeat this command; to keep its addresses, add --stop-old-nodes")
+
+
+def _read_log_addresses(home: Path) -> dict[str, str]:
+    return dict(read(home / LOG / NODE, Node).nodes) if (home / LOG / NODE).exists() else {}
 
 
 def _find_old_majority(nodes: Mapping[str, RunningNode], epoch: int) -> str:

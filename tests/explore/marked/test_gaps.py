@@ -236,7 +236,14 @@ def test_a_failed_check_in_a_job_fails_the_run(job):
     assert run_a_job(job).failure is not None
 
 
-def test_another_error_of_a_job_is_counted_once():
-    record = run_a_job(lambda: {}["key"])
+def test_another_error_of_a_job_fails_the_run_too():
+    assert run_a_job(lambda: {}["key"]).failure.signature == ("NoCrash", "crash:KeyError")
+
+
+def test_a_tolerated_error_of_a_job_is_counted_once():
+    def disconnect():
+        raise ConnectionResetError
+
+    record = run_a_job(disconnect)
     assert record.failure is None
-    assert [(error.error, error.times) for error in record.errors] == [("KeyError", 1)]
+    assert [(error.error, error.times) for error in record.errors] == [("ConnectionResetError", 1)]

@@ -160,7 +160,8 @@ def test_a_task_in_a_cycle_is_reported_when_it_is_collected():
 
 
 @pytest.mark.parametrize(
-    ("kind", "looks", "status"), [(AssertionError, False, "invalid"), (AssertionError, True, "valid"), (KeyError, False, "valid")]
+    ("kind", "looks", "status"),
+    [(AssertionError, False, "invalid"), (AssertionError, True, "valid"), (KeyError, False, "invalid"), (TimeoutError, False, "valid")],
 )
 def test_an_executor_job_that_fails_unseen_is_reported(kind, looks, status):
     def main(host):
@@ -172,7 +173,7 @@ def test_an_executor_job_that_fails_unseen_is_reported(kind, looks, status):
 
     record = run_host(main)
     assert record.status == status
-    assert handled(record) == ({(Handling.UNRETRIEVED, "KeyError", "raise_now"): 1} if kind is KeyError else {})
+    assert handled(record) == ({(Handling.UNRETRIEVED, "TimeoutError", "raise_now"): 1} if kind is TimeoutError else {})
 
 
 def hide_behind_level(error):
