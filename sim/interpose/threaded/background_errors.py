@@ -39,6 +39,7 @@ _call_handler = asyncio.BaseEventLoop.call_exception_handler
 _set_exception = concurrent.futures.Future.set_exception
 _cancel = concurrent.futures.Future.cancel
 _get_exception = concurrent.futures.Future.exception
+_get_snapshot = vars(concurrent.futures.Future)["_get_snapshot"]
 _get_result = vars(concurrent.futures.Future)["_Future__get_result"]
 
 
@@ -246,6 +247,12 @@ def _retrieve_exception(future: Any, timeout: float | None = None) -> BaseExcept
     return error
 
 
+def _pass_to_asyncio(future: Any) -> Any:
+    """Return the state of a job that has ended.  The asyncio future that copies it reports an exception that nothing retrieves."""
+    _mark_retrieved(future)
+    return _get_snapshot(future)
+
+
 def _retrieve_result(future: Any) -> Any:
     _mark_retrieved(future)
     try:
@@ -260,5 +267,6 @@ PATCHES = (
     Patch(concurrent.futures.Future, "set_exception", _fail_job),
     Patch(concurrent.futures.Future, "cancel", _cancel_job),
     Patch(concurrent.futures.Future, "exception", _retrieve_exception),
+    Patch(concurrent.futures.Future, "_get_snapshot", _pass_to_asyncio),
     Patch(concurrent.futures.Future, "_Future__get_result", _retrieve_result),
 )

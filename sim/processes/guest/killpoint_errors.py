@@ -221,6 +221,8 @@ def _watch_futures(module: Any) -> None:
     _call_before(module.Future, "set_exception", note_failure)
     _call_after(module.Future, "exception", _note_retrieved)
     _call_after(module.Future, "_Future__get_result", _note_retrieved)
+    if hasattr(module.Future, "_get_snapshot"):  # asyncio's way since Python 3.15, and a process host may run an earlier one
+        _call_after(module.Future, "_get_snapshot", _note_retrieved)
 
 
 def _watch_pools(module: Any) -> None:

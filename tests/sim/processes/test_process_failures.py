@@ -84,6 +84,7 @@ def judge(tmp_path):
         ("ThreadPoolExecutor().submit(fail)", OTHER, ["crash"]),
         ("with suppress(Exception): list(ThreadPoolExecutor().map(fail, [1]))", OTHER, []),
         ("ThreadPoolExecutor().submit(fail).exception()", ASSERTION, []),
+        ("with suppress(Exception): asyncio.run(asyncio.to_thread(fail))", OTHER, []),
         ("asyncio.run(start(lambda loop: loop.call_soon(fail)))", OTHER, ["crash"]),
         ("asyncio.run(start(lambda loop: loop.create_task(fail_soon())))", NETWORK, ["tolerated"]),
         ("asyncio.run(keep_task(99))", OTHER, ["crash"]),

@@ -1,5 +1,6 @@
 """An executor's job that raises fails the run if the program can no longer be expected to retrieve its result."""
 
+import asyncio
 import time
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
@@ -45,6 +46,16 @@ def cancel_while_it_runs(pool):
     future.cancel()
 
 
+def await_in_asyncio(_pool):
+    with suppress(TypeError):
+        asyncio.run(asyncio.to_thread(fail))
+
+
+def time_out_in_asyncio(_pool):
+    with suppress(TimeoutError):
+        asyncio.run(asyncio.wait_for(asyncio.to_thread(lambda: fail(time.sleep(0.2))), 0.1))
+
+
 def signal_through_a_future(_pool):
     try:
         fail()
@@ -66,6 +77,9 @@ def test_an_exception_that_nobody_retrieves_fails_unless_it_is_tolerated(use):
     assert play(use, tolerated_errors=(TypeError,)) is None
 
 
-@pytest.mark.parametrize("use", [retrieve_later, read_a_map_until_its_error, cancel_while_it_runs, signal_through_a_future])
+@pytest.mark.parametrize(
+    "use",
+    [retrieve_later, read_a_map_until_its_error, cancel_while_it_runs, await_in_asyncio, time_out_in_asyncio, signal_through_a_future],
+)
 def test_a_result_that_is_retrieved_or_given_up_fails_nothing(use):
     assert play(use) is None
