@@ -63,7 +63,7 @@ from .members import choose_restored_members
 from .output import count, show
 from .revocations import read_revocations
 from .roster import list_chosen_members
-from .survivors import find_survivors, refuse_old_majority, refuse_shared_log
+from .survivors import describe_moves, find_survivors, refuse_moves, refuse_old_majority, refuse_shared_log
 from .verify import build_trust
 
 LOST = "later documents and rotations are lost, and so is any later revocation that another folder has recorded"
@@ -119,6 +119,7 @@ def run(options: Namespace) -> int:
                 refuse_old_majority(survivors.nodes, plan.epoch)
                 if not options.stop_old_nodes:
                     refuse_shared_log(survivors.log_nodes, plan.epoch)
+                    refuse_moves(options.cluster, nodes, survivors.log_places)
                 with _undoing_after_error() as written:
                     if rebuild:
                         notes = [*_rebuild_log(log, checkpoint.leaves, ledger, plan.epoch if plan.majority else 0), LOST_LEAVES]
@@ -138,6 +139,8 @@ def run(options: Namespace) -> int:
     reapplied = list(dict.fromkeys(revocation.key for revocation in lost))
     unknown = [key for key in reapplied if ledger.key(key) is None]
     doubts = [*_find_doubts(options.cluster, ledger, log_checked=rebuild or leaves is not None)]
+    if moves := describe_moves(options.cluster, nodes, survivors.log_places):
+        doubts.append(f"WARNING: {moves}, once no old node runs")
     claim = "are correctly signed" if doubts else "verify"
     facts = {
         "restored": not problem,

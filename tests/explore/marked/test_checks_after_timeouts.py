@@ -13,6 +13,9 @@ import pytest
 import trio
 from marked_search import find_failure, mark, search
 
+from killpoint.explore.generate import generate
+from killpoint.explore.marked.gaps import GapFinder, find_run_gaps
+
 
 class LeakError(Exception):
     pass
@@ -373,6 +376,22 @@ def test_an_unclear_error_is_reported_as_not_judged(test):
     failed, gaps = search(mark_with_a_pool(test), 40)
     assert failed is None
     assert "not-judged" in [doubt.code for doubt in gaps.list_doubts()]
+
+
+@pytest.mark.medium
+def test_an_unclear_error_fails_a_test_only_if_no_other_run_was_judged():
+    async def count_and_translate(pool):
+        try:
+            await pool.use_briefly()
+        except TimeoutError as error:
+            Mock().count("timeouts")
+            raise SlowError from error
+
+    scenario = mark_with_a_pool(count_and_translate)
+    gaps = GapFinder(scenario, 0)
+    records = [gaps.run(generate(scenario, 0, number)) for number in range(40)]
+    assert [doubt.severity for doubt in gaps.list_unjudged()] == ["warning"]
+    assert {doubt.severity for record in records for doubt in find_run_gaps(record, scenario)} == {"unknown"}
 
 
 @pytest.mark.medium
