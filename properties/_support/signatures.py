@@ -16,7 +16,8 @@ def read_parameters(function: Callable[..., Any]) -> Mapping[str, inspect.Parame
 
 def read_types(function: Callable[..., Any], names: Iterable[str]) -> dict[str, Any]:
     """Return the annotations of these parameters, except those that cannot be evaluated."""
-    texts, own = get_annotations(function, format=Format.STRING), inspect.unwrap(function)
+    texts: dict[str, Any] = get_annotations(function, format=Format.STRING)
+    own = inspect.unwrap(function)
     try:
         annotations = get_annotations(function, format=Format.FORWARDREF)
     except Exception:  # noqa: BLE001  # an annotation is any expression

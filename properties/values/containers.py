@@ -47,7 +47,7 @@ def build_container(kind: Any, content: Any, attributes: Mapping[str, Any]) -> A
     """Return a new container with the parts from `read_container`.  The class's own methods are not called."""
     rest = dict(attributes)
     base: Any = next((each for each in (OrderedDict, dict, frozendict, list, deque, set, bytearray) if issubclass(kind, each)), object)
-    container = base.__new__(kind, content) if base is frozendict else base.__new__(kind)
+    container: Any = base.__new__(kind, content) if base is frozendict else base.__new__(kind)
     if base is deque:
         deque.__init__(container, content, rest.pop("maxlen", None))
     elif base is OrderedDict:

@@ -256,7 +256,7 @@ class Suspicions:
             return False
         if not self._was_told[0] and self._turn.wall_seconds >= QUIET:
             self._was_told[0] = True
-            self._tell(clean(f"Confirming suspected failures of {self._current.check}, which takes longer.  See {self._folder}", 1500))
+            self._tell(clean(f"Confirming suspected failures of {self._current.check}, which takes longer.", 1500))
         return self._turn.is_reached()
 
     # -- at the end -------------------------------------------------------------------------------

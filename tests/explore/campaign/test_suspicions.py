@@ -139,7 +139,6 @@ def test_a_long_confirmation_is_announced_once(monkeypatch, capsys):
     monkeypatch.setattr(suspicions, "QUIET", 0.0)
     code, _, doubts, told = explore(capsys, "Dead", "--examples=1")
     assert told.count("Confirming suspected failures of NoHang, which takes longer.") == 1
-    assert ".killpoint/suspected" in told
     assert (code, doubts, list_files()) == (1, [], [])
 
 

@@ -7,6 +7,7 @@ from contextlib import suppress
 
 import hypothesis
 
+from ....explore.findings.finding import read_shrink_limit
 from ....report.cells import is_interactive
 from ....sim.base.run_options import UNPROBED
 from ....sim.engines.debugging import ignoring_breakpoints
@@ -29,6 +30,9 @@ __tracebackhide__ = True  # pytest shows the user's frames only
 _LONGEST_PROGRAM = 80
 """The most lines of a program in a report that is not verbose."""
 
+_LONGEST_UNSHRUNK = 12
+"""The same if shrinking is off, so that most calls have nothing to do with the failure."""
+
 
 def complete_report(failed: PropertyFailedError, config: Config) -> BaseException:
     """Complete a report.  Return the user's own exception, if a rule or an invariant has failed.  Cost: one or two runs."""
@@ -36,7 +40,7 @@ def complete_report(failed: PropertyFailedError, config: Config) -> BaseExceptio
     if record is None or record.failure is None or not source.kind.is_stateful():
         return failed
     lines, notes = _replay(record, source)
-    if len(lines) > _LONGEST_PROGRAM and not config.options.verbose:
+    if len(lines) > (_LONGEST_PROGRAM if read_shrink_limit() else _LONGEST_UNSHRUNK) and not config.options.verbose:
         remedy = "run the test again with KILLPOINT_VERBOSE=1" if is_interactive() else "replay the file with pytest -v"
         lines = [f"# {len(lines):,} lines: {remedy}"]
     attach_notes(failed, lines, "Program:")
