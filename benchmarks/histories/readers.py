@@ -16,9 +16,8 @@ import random
 import statistics
 import tempfile
 from collections.abc import Callable, Iterator
+from compression import zstd
 from pathlib import Path
-
-import zstandard
 
 from benchmarks.support.command import Parser, Table
 from benchmarks.support.processes import call_in_new_process, read_peak_megabytes
@@ -124,7 +123,7 @@ CASES: dict[str, tuple[Callable[[], Callable[[Row], str]], Callable[[bytes], byt
     "gzip": (lambda: edn, gzip.compress, "EDN, gzip"),
     "bzip2": (lambda: edn, bz2.compress, "EDN, bzip2"),
     "xz": (lambda: edn, lzma.compress, "EDN, xz"),
-    "zstd": (lambda: edn, zstandard.compress, "EDN, zstd"),
+    "zstd": (lambda: edn, zstd.compress, "EDN, zstd"),
 }
 
 

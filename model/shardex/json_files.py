@@ -8,6 +8,7 @@ import json
 import re
 import zlib
 from collections.abc import Callable, Iterator
+from compression import zstd
 from pathlib import Path
 from typing import Any
 
@@ -46,33 +47,12 @@ def read_values(path: Path, progress: Callable[[int, int], None] | None) -> Iter
                     progress(min(file.tell(), total), total)
         except EOFError:
             raise InputError(f"{path} is truncated: copy or compress it again") from None
-        except (zlib.error, gzip.BadGzipFile) as error:
+        except (zlib.error, gzip.BadGzipFile, zstd.ZstdError) as error:
+            if "too much memory" in str(error):  # the library has no error codes
+                raise InputError(f"{path} must be decompressed first: its window exceeds 128 MiB; use zstd -d --long=31") from None
             raise InputError(f"{path} is damaged: {error}; copy or compress it again") from None
         except UnicodeError as error:
             raise InputError(f"{path} cannot be read as text: {error}; save it as UTF-8") from None
-
-
-class _ZstdFile(io.RawIOBase):
-    """The content of a Zstandard file.  Reading raises EOFError if the last frame is incomplete."""
-
-    def __init__(self, path: Path, file: io.BufferedReader) -> None:
-        from ...properties.readers.streams import ZstdReader  # noqa: PLC0415  # slow to import
-
-        self._path = path
-        self._reader = ZstdReader(file)
-
-    def readable(self) -> bool:
-        return True
-
-    def readinto(self, buffer: Any) -> int:
-        try:
-            data = self._reader.read(len(buffer))
-        except ValueError as error:
-            if "too much memory" in str(error):  # the library has no error codes
-                raise InputError(f"{self._path} must be decompressed first: its window exceeds 128 MiB; use zstd -d --long=31") from None
-            raise InputError(f"{self._path} is damaged: {error}; copy or compress it again") from None
-        buffer[: len(data)] = data
-        return len(data)
 
 
 def _open_text(path: Path, file: io.BufferedReader) -> io.TextIOBase:
@@ -82,7 +62,7 @@ def _open_text(path: Path, file: io.BufferedReader) -> io.TextIOBase:
     if magic.startswith(b"\x1f\x8b"):
         stream = io.BufferedReader(ExpansionLimit(path, file, gzip.GzipFile(fileobj=file)))
     elif _ZSTD_FRAME.match(magic):
-        stream = io.BufferedReader(ExpansionLimit(path, file, _ZstdFile(path, file)))
+        stream = io.BufferedReader(ExpansionLimit(path, file, zstd.ZstdFile(file)))
     magic = stream.peek(4)[:4]
     if magic.startswith((b"\x93NUM", b"PK\x03\x04", b"BZh", b"\xfd7zX")):
         raise InputError(f"{path} must be decompressed first; a numpy file also needs the suffix .npy or .npz")

@@ -7,13 +7,14 @@ the transactions.  All are MessagePack, and the last two are compressed.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from compression import zstd
 from contextlib import suppress
+from functools import partial
 from io import BytesIO
 from pathlib import Path
 from typing import BinaryIO
 
 import msgspec
-import zstandard
 
 from ..wal.framing import Ending, check_frame, encode, scan
 from .records import Agent, Operation, Transaction
@@ -24,6 +25,7 @@ __all__ = [
     "ArchiveHead",
     "LargeArchive",
     "check_format",
+    "compress",
     "decode_operations",
     "decode_transactions",
     "decompress",
@@ -76,7 +78,6 @@ def encode_archive(transactions: Sequence[Transaction]) -> bytes:
     """Encode consecutive transactions as an archive file."""
     agents = sorted({(item.namespace, item.agent_id) for transaction in transactions for item in transaction.operations})
     head = ArchiveHead(ARCHIVE, VERSION, transactions[0].commit_ts, transactions[-1].commit_ts, tuple(agents))
-    compress = zstandard.ZstdCompressor(level=1).compress
     ids = compress(pack([transaction.txn_id for transaction in transactions]))
     data = b""
     for number, record in enumerate((pack(head), ids, compress(pack(transactions)))):
@@ -116,8 +117,8 @@ class Archive:
         """Return the size in bytes of the decompressed transactions."""
         with self._open_transactions() as file:
             try:
-                return zstandard.frame_content_size(file.read(_ZSTANDARD_HEADER))
-            except zstandard.ZstdError as error:
+                return zstd.get_frame_info(file.read(_ZSTANDARD_HEADER)).decompressed_size or 0
+            except zstd.ZstdError as error:
                 raise ValueError(f"it cannot be decompressed: {error}") from error
 
     def read_batches(self) -> Iterator[list[Transaction]]:
@@ -127,8 +128,8 @@ class Archive:
                 yield _decode_transactions(decompress(file.read()))
                 return
             try:
-                yield from self._split_array(zstandard.ZstdDecompressor().read_to_iter(file, write_size=2**20))
-            except zstandard.ZstdError as error:
+                yield from self._split_array(iter(partial(zstd.ZstdFile(file).read, 2**20), b""))
+            except (zstd.ZstdError, EOFError) as error:
                 raise ValueError(f"it cannot be decompressed: {error}") from error
 
     def _open_transactions(self) -> BinaryIO:
@@ -197,11 +198,16 @@ def _pop_transaction(buffer: bytearray, following: bytes, start: int) -> Transac
     return None
 
 
+def compress(data: bytes) -> bytes:
+    """Return one Zstandard frame, which states the size of its content."""
+    return zstd.compress(data, level=1)
+
+
 def decompress(data: bytes) -> bytes:
     """Decompress one Zstandard frame, or raise ValueError."""
     try:
-        return zstandard.ZstdDecompressor().decompress(data)
-    except zstandard.ZstdError as error:
+        return zstd.decompress(data)
+    except zstd.ZstdError as error:
         raise ValueError(f"it cannot be decompressed: {error}") from error
 
 

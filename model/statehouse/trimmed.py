@@ -12,10 +12,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 import msgspec
-import zstandard
 
 from ..wal.framing import Ending, encode, scan
-from .events import check_format, decompress, pack
+from .events import check_format, compress, decompress, pack
 
 __all__ = ["TrimmedIds"]
 
@@ -73,7 +72,7 @@ class TrimmedIds:
             if newest.last + 1 == first and first - newest.first < RUN:
                 self._runs.pop()
                 first, ids = newest.first, [*_decode_ids(decompress(newest.ids)), *ids]
-        compressed = zstandard.ZstdCompressor(level=1).compress(pack(ids))
+        compressed = compress(pack(ids))
         self._runs.append(_Run(first, first + len(ids) - 1, compressed))
 
     def forget_through(self, commit_ts: int) -> None:

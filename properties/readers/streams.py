@@ -17,13 +17,14 @@ import os
 import stat
 import zlib
 from collections.abc import Callable, Iterator
+from compression import zstd
 from contextlib import contextmanager
 from pathlib import Path
 from typing import BinaryIO, cast
 
 from .errors import ReadError
 
-__all__ = ["Told", "ZstdReader", "buffer_ahead", "open_stream", "wrap_decompressed"]
+__all__ = ["Told", "buffer_ahead", "open_stream", "wrap_decompressed"]
 
 type Told = Callable[[int, int], None]
 """A progress callback that receives the number of bytes read so far and the file's size."""
@@ -114,7 +115,7 @@ def _make_decompressor(packing: str, stream: io.BufferedReader) -> Callable[[int
         return bz2.BZ2File(stream).read1
     if packing == "xz":
         return _XzReader(stream).read
-    return ZstdReader(stream).read
+    return zstd.ZstdFile(stream).read1
 
 
 class _CountingReader(io.RawIOBase):
@@ -173,7 +174,7 @@ class _DecompressedStream(io.RawIOBase):
             raise ReadError(f"the {self._packing} file ends too early: it seems to be truncated", self._name) from None
         except MemoryError:
             raise ReadError(f"unpacking this {self._packing} file takes too much memory: unpack it yourself", self._name) from None
-        except (OSError, zlib.error, lzma.LZMAError, ValueError) as error:
+        except (OSError, zlib.error, lzma.LZMAError, zstd.ZstdError, ValueError) as error:
             raise ReadError(f"the {self._packing} file is damaged: {error}", self._name) from None
 
 
@@ -204,46 +205,3 @@ class _XzReader:
             data = self._decompressor.decompress(rest, size)
             if data:
                 return data
-
-
-class ZstdReader:
-    """A zstd reader that detects truncation, which the library's `stream_reader` does not."""
-
-    PIECE = 1 << 10
-    """The number of bytes fed at once.  They can expand to at most 256 blocks of 128 KB."""
-
-    def __init__(self, stream: io.BufferedReader) -> None:
-        import zstandard  # noqa: PLC0415  # rarely needed
-
-        self._error = zstandard.ZstdError
-        self._library = zstandard.ZstdDecompressor(max_window_size=1 << 27)
-        self._stream = stream
-        self._frame = self._library.decompressobj()
-        self._begun = False
-        self._ready = b""
-
-    def read(self, size: int) -> bytes:
-        """Return the next bytes, or b"" at the end."""
-        while not self._ready:
-            rest = self._stream.read(self.PIECE)
-            if not rest:
-                if self._begun:
-                    raise EOFError
-                return b""
-            self._decompress_input(rest)
-        data, self._ready = self._ready[:size], self._ready[size:]
-        return data
-
-    def _decompress_input(self, rest: bytes) -> None:
-        parts = []
-        try:
-            while rest:
-                parts.append(self._frame.decompress(rest))
-                self._begun = not self._frame.eof
-                rest = b""
-                if self._frame.eof:
-                    rest = self._frame.unused_data
-                    self._frame = self._library.decompressobj()
-        except self._error as error:
-            raise ValueError(str(error)) from None
-        self._ready = b"".join(parts)

@@ -46,7 +46,7 @@ _LOCAL_NOTE, _SHARED_NOTE, _OLD_NOTE = "local inputs", "modules", "inputs"
 """The keys of the notes with the name of the local record, with `_Modules`, and with the whole record in release 0.7.0.  They are stored."""
 _CODE = "passes-unchanged"
 _TOOLS = frozenset({"rich", "pygments", "markdown_it", "mdurl", "networkx", "idna", "iniconfig", "packaging", "_distutils_hack", "py"})
-_TOOLS |= {"cryptography", "_cffi_backend", "greenlet", "jinja2", "markupsafe", "zstandard", "rfc8785"}
+_TOOLS |= {"cryptography", "_cffi_backend", "greenlet", "jinja2", "markupsafe", "rfc8785"}
 _TOOLS |= {"_hypothesis_globals", "_hypothesis_pytestplugin"}
 """The packages that Killpoint and pytest load for themselves.  They are code only if the program imports them."""
 _RUNNERS = frozenset({"killpoint", "trio", "pytest", "hypothesis"})

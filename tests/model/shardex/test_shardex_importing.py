@@ -7,10 +7,10 @@ import gzip
 import io
 import json
 import lzma
+from compression import zstd
 
 import numpy as np
 import pytest
-import zstandard
 from posting_files import read_postings
 
 from killpoint.model.shardex import InputError
@@ -37,7 +37,7 @@ LINES = "".join(f"{json.dumps(one)}\n" for one in OBJECTS)
         json.dumps(OBJECTS, indent=2).encode(),
         "\n".join(json.dumps(one, indent=2) for one in OBJECTS).encode(),
         gzip.compress(LINES.encode(), mtime=0),
-        zstandard.compress(LINES.encode()),
+        zstd.compress(LINES.encode()),
         LINES.replace('"vector"', '"Embedding"').replace('"id"', '"doc_id"').encode(),
         "".join(f"{json.dumps({**one, 'vector': str(one['vector'])})}\n" for one in OBJECTS).encode(),
         "".join(f"{json.dumps({**one, 'vector': [*map(str, one['vector'])]})}\n" for one in OBJECTS).encode(),
@@ -123,7 +123,7 @@ def test_numpy_files_that_hold_something_else(tmp_path):
 
 
 def test_zstandard_may_start_with_a_skippable_frame(tmp_path):
-    (tmp_path / "v.zst").write_bytes(b"\x50\x2a\x4d\x18\x04\0\0\0size" + zstandard.compress(LINES.encode()))
+    (tmp_path / "v.zst").write_bytes(b"\x50\x2a\x4d\x18\x04\0\0\0size" + zstd.compress(LINES.encode()))
     assert np.allclose(read_postings(tmp_path / "v.zst", None, first=0).vectors, UNITS)
 
 
@@ -188,8 +188,8 @@ def encode_table(save):
 
 
 def compress_by_line():
-    stream = zstandard.ZstdCompressor().compressobj()
-    blocks = [stream.compress(line) + stream.flush(zstandard.COMPRESSOBJ_FLUSH_BLOCK) for line in LINES.encode().splitlines(keepends=True)]
+    stream = zstd.ZstdCompressor()
+    blocks = [stream.compress(line, stream.FLUSH_BLOCK) for line in LINES.encode().splitlines(keepends=True)]
     return b"".join(blocks) + stream.flush()
 
 

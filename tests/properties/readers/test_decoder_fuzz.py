@@ -10,9 +10,9 @@ import lzma
 import random
 import time
 from collections.abc import Callable
+from compression import zstd
 
 import pytest
-import zstandard
 from effort import effort
 from test_recorded_histories import EDN, EVENTS, LOG
 
@@ -41,7 +41,7 @@ NAMELESS = (
     b"{:type :invoke :f :read :value nil}\n{:type :invoke :f :write :value 1}\n"
     b"{:type :ok :f :write :value 1}\n{:type :ok :f :read :value 1}"
 )
-PACKED = [pack(LOG) for pack in (gzip.compress, bz2.compress, lzma.compress, zstandard.compress)]
+PACKED = [pack(LOG) for pack in (gzip.compress, bz2.compress, lzma.compress, zstd.compress)]
 
 SPICE = [
     b"", b"\n", b"\t", b"\0", b"\xff", b"\xed\xa0\x80", b'"', b"\\", b"[", b"]", b"{", b"}", b"(", b"#{", b"#_", b"#", b"##NaN",

@@ -10,10 +10,10 @@ import sys
 import tarfile
 import zipfile
 from collections.abc import Callable
+from compression import zstd
 from pathlib import Path
 
 import pytest
-import zstandard
 from test_recorded_histories import EDN, LOG
 
 from killpoint.properties.readers import ReadError, read_history
@@ -23,7 +23,7 @@ PACK: dict[str, Callable[[bytes], bytes]] = {
     "gzip": gzip.compress,
     "bzip2": bz2.compress,
     "xz": lzma.compress,
-    "zstd": zstandard.ZstdCompressor(write_checksum=True).compress,
+    "zstd": lambda data: zstd.compress(data, options={zstd.CompressionParameter.checksum_flag: 1}),
 }
 
 
@@ -91,7 +91,7 @@ def test_a_decompression_bomb_is_rejected(packing: str, junk: bytes, tmp_path: P
 
 def test_nested_compression_and_archives_are_rejected() -> None:
     with pytest.raises(ReadError, match=r"compressed twice \(zstd inside gzip\): decompress it first"):
-        decode(io.BytesIO(gzip.compress(zstandard.compress(LOG))), "h")
+        decode(io.BytesIO(gzip.compress(zstd.compress(LOG))), "h")
     archive = io.BytesIO()
     with zipfile.ZipFile(archive, "w") as zipped:
         zipped.writestr("history.edn", EDN)
