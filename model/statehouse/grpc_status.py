@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from enum import IntEnum
-from types import MappingProxyType
 from urllib.parse import unquote_to_bytes
 
 __all__ = ["MESSAGE_LIMIT", "RESPONSE_LIMIT", "RpcError", "Status"]
@@ -44,7 +43,7 @@ class Status(IntEnum):
 class RpcError(Exception):
     """A call ended with a status other than OK.  `fields` holds additional trailers."""
 
-    def __init__(self, status: Status, message: str, fields: Mapping[str, str] = MappingProxyType({})) -> None:
+    def __init__(self, status: Status, message: str, fields: Mapping[str, str] = frozendict()) -> None:
         super().__init__(message)
         self.status = status
         self.message = message

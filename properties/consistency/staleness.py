@@ -50,7 +50,7 @@ Expired = Callable[[], bool]
 TOLERANCE = 1e-9
 """The tolerance for comparing times, in seconds.  It absorbs floating-point rounding, which is larger for a Unix time."""
 
-UNREAD = object()
+UNREAD = sentinel("UNREAD")
 """A placeholder for every value that was never read."""
 
 

@@ -18,7 +18,6 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Container, Hashable, Iterable, Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
-from types import MappingProxyType
 
 from .paths import find_parents, trace_path
 from .scc import strong_components
@@ -28,7 +27,7 @@ __all__ = ["EFFORT", "INITIAL_WRITER", "Arbitration", "Edge", "Visibility", "fin
 INITIAL_WRITER = -1
 """The pseudo-writer of every key's initial value."""
 
-NONE: Mapping[int, Container[int]] = MappingProxyType({})
+NONE: Mapping[int, Container[int]] = frozendict()
 
 EFFORT = 400_000
 """The maximum number of edges to examine while looking for a shorter cycle."""

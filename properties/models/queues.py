@@ -23,7 +23,7 @@ from ..specification import Call, NotEmpty, Refusal, Specification, Specificatio
 
 __all__ = ["Container", "FifoQueue", "PriorityQueue", "Stack"]
 
-UNTAKEN = object()
+UNTAKEN = sentinel("UNTAKEN")
 """A placeholder for any value that no removal returned."""
 
 

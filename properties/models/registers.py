@@ -18,7 +18,7 @@ from .attempts import AttemptModel
 
 __all__ = ["CasRegister", "MultiRegister", "Register"]
 
-UNREAD = object()
+UNREAD = sentinel("UNREAD")
 """A placeholder for any value that no read returned."""
 
 UNKNOWN: Any = ...

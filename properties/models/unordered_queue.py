@@ -22,7 +22,7 @@ type Bag = "frozenset[tuple[Value, int]]"
 
 EMPTY: Bag = frozenset()
 
-UNTAKEN = object()
+UNTAKEN = sentinel("UNTAKEN")
 """A placeholder for any value that no dequeue returned."""
 
 

@@ -77,7 +77,7 @@ BRACKETS = frozenset({"[", "]", "(", ")", "{", "}", "#{", "#_"})
 
 CONTROL = re.compile(r"[\x00-\x20\x7f]")
 HEXADECIMAL_DIGITS = frozenset("0123456789abcdefABCDEF")
-MISSING = object()
+MISSING = sentinel("MISSING")
 DISCARD, METADATA, BYTES = "#_", "^", "#killpoint/bytes"
 PATTERN = '#"'
 STRINGS = ('"', PATTERN)

@@ -62,7 +62,7 @@ MOST_AT_ONCE = 4
 """The most shapes in the expression that splits a whole block."""
 
 CACHED, LONGEST_CACHED = 1 << 14, 64
-UNKNOWN = object()
+UNKNOWN = sentinel("UNKNOWN")
 OPENS, CLOSES = "[", "]"
 
 

@@ -58,7 +58,7 @@ DRAIN = "drain"
 TRANSACTION = "txn"
 TIMELESS = -1
 LATEST = 1 << 62
-ABSENT = object()
+ABSENT = sentinel("ABSENT")
 
 
 class Recording:

@@ -12,7 +12,7 @@ from types import FrameType
 __all__ = ["EMPTY", "is_borrowed", "read_slot", "read_variables"]
 
 
-EMPTY = object()
+EMPTY = sentinel("EMPTY")
 """The content of a slot that holds no object."""
 
 _WORD = ctypes.sizeof(ctypes.c_void_p)

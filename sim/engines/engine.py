@@ -57,7 +57,7 @@ __all__ = [
 ]
 
 
-TIMED_OUT = object()
+TIMED_OUT: object = sentinel("TIMED_OUT")
 """The result of a wait whose time has passed."""
 
 type TimeLimiter = Callable[[float], AbstractAsyncContextManager[object]]

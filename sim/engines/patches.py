@@ -33,7 +33,7 @@ type Real = Callable[..., Any]
 type Kind = Callable[[Any, Any], Any]
 """Takes the real attribute and a patch's function, and returns the replacement."""
 
-_ABSENT = object()
+_ABSENT = sentinel("_ABSENT")
 
 
 def for_everyone(_real: object, replacement: Any) -> Any:

@@ -15,7 +15,7 @@ _ITEMS = 50
 """The most items of a container that are searched."""
 _MOST = 2000
 """The most expressions for one frame."""
-_MISSING = object()
+_MISSING = sentinel("_MISSING")
 
 
 def list_variables(frame: FrameType) -> list[tuple[str, object]]:

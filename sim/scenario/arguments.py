@@ -59,7 +59,7 @@ unique = Unique()
 """
 
 
-UNDRAWN = object()
+UNDRAWN = sentinel("UNDRAWN")
 """The source of an argument that only rules and scripts pass."""
 
 

@@ -14,7 +14,7 @@ from weakref import WeakKeyDictionary
 __all__ = ["MISSING", "SCALARS", "Attribute", "Attributes", "FunctionCache", "Holder", "Items", "Value"]
 __all__ += ["attributes_of", "create_holders", "globals_of"]
 
-MISSING: Any = object()
+MISSING: Any = sentinel("MISSING")
 """The value of an entry that does not exist."""
 
 SCALARS = frozenset({type(None), bool, int, float, complex, str, bytes})

@@ -23,7 +23,6 @@ import re
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from pathlib import Path
-from types import MappingProxyType
 
 import msgspec
 
@@ -301,7 +300,7 @@ def shrink_and_save(
     saved: Callable[[Path | None], None] = lambda _path: None,
     begin: Callable[[str], None] = lambda _activity: None,
     original: Path | None = None,
-    notes: Mapping[str, str] = MappingProxyType({}),
+    notes: Mapping[str, str] = frozendict(),
 ) -> Finding:
     """Save a failure, shrink and explain it within the time limit, save the result, and confirm it in a fresh process.
 

@@ -6,7 +6,6 @@ import re
 from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
-from types import MappingProxyType
 from typing import Self
 
 from msgspec.structs import replace
@@ -98,7 +97,7 @@ def save(
     *,
     upcoming: int = 0,
     original: Path | None = None,
-    notes: Mapping[str, str] = MappingProxyType({}),
+    notes: Mapping[str, str] = frozendict(),
 ) -> Path:
     """Write the schedule and failure of a run to a file in `folder`, and return its path.
 
@@ -125,7 +124,7 @@ def next_step(filed: codec.Filed, record: Record) -> int:
     return int(noted) if same and noted.isascii() and noted.isdigit() and len(noted) < 10 else 0
 
 
-def encode_run(record: Record, scenario: type[Scenario], notes: Mapping[str, str] = MappingProxyType({}), path: Path | None = None) -> str:
+def encode_run(record: Record, scenario: type[Scenario], notes: Mapping[str, str] = frozendict(), path: Path | None = None) -> str:
     """Return the content of a run's schedule file at `path`: the schedule, any failure, the injected faults, and the digest of the code."""
     note_run_secrets(record)
     schedule = withhold_secrets(record.schedule, scenario)  # before the reason is masked, which may quote a setting
@@ -143,7 +142,7 @@ def encode_run(record: Record, scenario: type[Scenario], notes: Mapping[str, str
     return codec.encode(schedule, failure=failure, code=code, notes=notes, strict=path is not None)
 
 
-def write_failure(path: Path, record: Record, scenario: type[Scenario], notes: Mapping[str, str] = MappingProxyType({})) -> None:
+def write_failure(path: Path, record: Record, scenario: type[Scenario], notes: Mapping[str, str] = frozendict()) -> None:
     """Write a schedule file, and sync its folder so that the file survives a power loss."""
     assert record.failure is not None, "only a failing run is worth keeping"
     write_atomically(path, [encode_run(record, scenario, {**notes, **note_inputs(record, scenario)}, path).encode()])

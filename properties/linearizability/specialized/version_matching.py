@@ -17,7 +17,7 @@ from ...history import Operation, Value
 
 __all__ = ["UNKNOWN", "Missing", "find_unmatched_versions"]
 
-UNKNOWN = object()
+UNKNOWN = sentinel("UNKNOWN")
 """A placeholder for a version's value that no operation observed."""
 
 
