@@ -86,5 +86,5 @@ class CampaignSource(Source):
         if self.limits.reason is not Reason.OUT_OF_TIME:
             return []
         return doubt_few_schedules(
-            schedules, self.limits.time, Severity.ADVICE, "Give --examples to run more, or --jobs to use more cores."
+            schedules, self.limits.time.describe(), Severity.ADVICE, "Give --examples to run more, or --jobs to use more cores."
         )

@@ -169,7 +169,7 @@ class MarkedItem:
     def _make_scenario(self, settings: dict[str, Any]) -> type[MarkedTest]:
         item = self._item
         reference = f"{os.path.relpath(item.path)}::{item.nodeid.partition('::')[2]}"
-        return make_scenario(self._make_body(), reference, item.path, settings)
+        return make_scenario(self._make_body(), reference, item.path, {**settings, "_uses_anyio": "anyio_backend" in item.funcargs})
 
     def _make_body(self) -> Body:
         item, instance = self._item, self._item.instance

@@ -294,6 +294,7 @@ class DelayNoise(msgspec.Struct, frozen=True, tag_field="noise", tag="delay", om
         time: The virtual time at which the delay is decided.
         ordinal: Counts the host's decisions of this kind at that `time`.
         where: The source line concerned, as `file:line`, for reports.  It is not part of the decision's identity.
+        steps: If positive, a job's delay ends early, when the event loop has run tasks in this many further iterations.
     """
 
     host: str
@@ -303,6 +304,7 @@ class DelayNoise(msgspec.Struct, frozen=True, tag_field="noise", tag="delay", om
     ordinal: int
     seconds: float
     where: str = ""
+    steps: int = 0
 
     @property
     def key(self) -> tuple[object, ...]:

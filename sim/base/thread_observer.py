@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from types import FrameType
 from typing import Any
 
-from .decisions import CollectionNoise, PreemptNoise
+from .decisions import CollectionNoise, DelayNoise, PreemptNoise
 
 __all__ = ["ThreadObserver", "current_observer", "observe_threads"]
 
@@ -20,6 +20,9 @@ class ThreadObserver:
 
     sees_collection_points = False
     """Whether to call `on_collection_point`.  That makes a marked test much slower, also while it has only one thread."""
+
+    sees_steps = False
+    """Whether to call `on_step`, `on_job` and `on_cancellable`."""
 
     def on_threads(self, *, is_single_client: bool) -> bool:  # noqa: ARG002  # for subclasses
         """Note that a host runs several threads.  Return True to see their lines, which makes the host much slower."""
@@ -42,6 +45,15 @@ class ThreadObserver:
 
     def on_switch(self, engine: Any) -> None:
         """Note that a `ThreadEngine` is about to run a thread, or that an asyncio loop starts a turn in a marked test."""
+
+    def on_step(self, time: float, tasks: Collection[object]) -> None:
+        """Note that an event loop is about to run the tasks with these names."""
+
+    def on_job(self, chance: DelayNoise, task: object, *, has_run: bool) -> None:
+        """Note that a job of the task with this name could be delayed, before or after its function runs."""
+
+    def on_cancellable(self, chance: DelayNoise) -> None:
+        """Note that a block could be cancelled."""
 
     def on_return(self) -> None:
         """Note that a marked test has returned."""

@@ -10,8 +10,10 @@ A `DelayNoise` records each decision.  Its `what` is one of:
 - `wakeup`: a socket, a message or a thread has woken the loop, and it stalls briefly.
 - `timeout`: the loop stalls, or a job lasts, until a short timeout has expired.
 - `job`: a job takes time, before or after its function runs.
+- `pool`: no job of an asyncio task begins during the iteration that has submitted it.  Otherwise a new worker runs its job at once.
 - `order`: asyncio handles the sockets that are ready together in reverse order.
 - `mock`: a call of an `AsyncMock` suspends its task for one iteration.
+- `cancel`: a block of `killpoint.cancellable` is cancelled between two iterations.
 
 Each chance for a decision is counted whether or not it is taken, so a run with the decisions as overrides finds them under the same keys.
 The drawn delays come out of an allowance, so that many small ones do not add up to a generous timeout.
@@ -22,12 +24,14 @@ Cost: a hash or two per iteration and a look at the stack per timer, and nothing
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import cached_property
 from math import inf
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from ..base.decisions import DelayNoise
 from .deadlines import Deadline, list_forcible
 from .expiries import ExpiryLog
+from .loop_steps import LoopSteps
 
 if TYPE_CHECKING:
     from ..noise import NoiseSource
@@ -51,6 +55,8 @@ _OVERRUN = 0.002
 """The seconds by which a job outlasts a timeout.  asyncio rounds its waits up to milliseconds."""
 _OUTLASTING = 0.4
 """The probability that a job outlasts a timeout, as a share of the level of `jobs`."""
+_CANCELLING = 0.2
+"""The probability that a block is cancelled after an iteration, as a share of the level of `tasks`."""
 _CHECK_INTERVAL = 0.05
 """The seconds after which a stall checks whether the recovery phase has begun."""
 
@@ -102,10 +108,21 @@ class _World(Protocol):
     clients: tuple[str, ...]
 
 
+class _Block(Protocol):
+    def _kp_cancel(self) -> None: ...
+    def _kp_locate(self) -> str: ...
+
+
 def create_delay_source(world: _World, host: str, role: str, incarnation: int) -> DelaySource | None:
     """Return the source of delays for a new incarnation, or None if the run has none."""
     noise = world.noise
-    if noise.levels.timers or noise.levels.jobs or noise.levels.mocks or noise.delays:
+    if (
+        noise.levels.timers
+        or noise.levels.jobs
+        or noise.levels.mocks
+        or noise.delays
+        or (noise.observer is not None and noise.observer.sees_steps)
+    ):
         return DelaySource(world, host, incarnation, _choose_limits(world, role))
     return None
 
@@ -124,6 +141,8 @@ class DelaySource:
     Attributes:
         iterations: The number of iterations that its loops have made.
         expiries: The log of expired timeouts, after `log_expiries`.
+        steps: The count of its loops' steps.
+        blocks: The open blocks that may be cancelled, each with its loop.
     """
 
     def __init__(self, world: _World, host: str, incarnation: int, limits: _Limits) -> None:
@@ -137,6 +156,10 @@ class DelaySource:
         self.iterations = 0
         self.expiries: ExpiryLog | None = None
         self._is_punctual = False
+        observer = world.noise.observer
+        self._observer = observer if observer is not None and observer.sees_steps else None
+        self.steps = LoopSteps(self._observer)
+        self.blocks: dict[_Block, object] = {}
 
     def log_expiries(self) -> None:
         """Start a new log of expired timeouts.  Only a marked test needs one."""
@@ -167,12 +190,43 @@ class DelaySource:
         return 0.0
 
     def choose_duration(self, where: str) -> float:
-        """Return the seconds for one part of a job that the line `where` has submitted."""
+        """Return the seconds for one part of a lookup that the line `where` has begun."""
+        return self.choose_job_delay(where, None, has_run=False)[0]
+
+    def choose_job_delay(self, where: str, task: object, *, has_run: bool) -> tuple[float, int]:
+        """Return the seconds and `DelayNoise.steps` for one part of a job.  The task with this name has submitted it in the line `where`."""
 
         def draw(size: float, _unused: float) -> tuple[float, str]:
             return self._spend(_SHORTEST_JOB * (_LONGEST_JOB / _SHORTEST_JOB) ** size), where
 
-        return self._decide("job", self._noise.amount.jobs, draw) or 0.0
+        decision = self._find_decision("job", self._noise.amount.jobs, draw)
+        if self._observer is not None and not self._is_punctual:
+            self._observer.on_job(self._describe_last_chance("job", where), task, has_run=has_run)
+        return (0.0, 0) if decision is None else (decision.seconds, decision.steps)
+
+    @cached_property
+    def starts_jobs_late(self) -> bool:
+        """Whether the schedule has the decision `pool`, which holds for the whole incarnation."""
+        decision = self._noise.delays.get(("delay", self._host, self._incarnation, "pool", 0.0, 0))
+        if decision is not None and self._noise.keep:
+            self._noise.kept.append(decision)
+        return decision is not None
+
+    def cancel_block(self, loop: object) -> bool:
+        """Decide whether to cancel a block between two iterations of its loop, and do so.  Return True if one is cancelled."""
+        for block in [block for block, owner in self.blocks.items() if owner is loop]:
+            where = block._kp_locate()
+            decision = self._find_decision("cancel", self._noise.amount.tasks * _CANCELLING, lambda _a, _b, where=where: (0.0, where))  # type: ignore[misc]
+            if self._observer is not None:
+                self._observer.on_cancellable(self._describe_last_chance("cancel", where))
+            if decision is not None:
+                del self.blocks[block]
+                block._kp_cancel()
+                return True
+        return False
+
+    def _describe_last_chance(self, what: str, where: str) -> DelayNoise:
+        return DelayNoise(self._host, self._incarnation, what, self._time, self._chances[what] - 1, 0.0, where)
 
     def choose_overrun(self, now: float, pending: Pending) -> float:
         """Return the further seconds that a job takes in order to outlast a timeout, or 0."""
@@ -203,11 +257,16 @@ class DelaySource:
         return min(end, now + _CHECK_INTERVAL)
 
     def _decide(self, what: str, level: float, draw: Callable[[float, float], tuple[float, str] | None]) -> float | None:
-        """Count one chance, and return the seconds of its decision, or None if it has none.
+        """Return the seconds of the result of `_find_decision`, or None."""
+        decision = self._find_decision(what, level, draw)
+        return None if decision is None else decision.seconds
+
+    def _find_decision(self, what: str, level: float, draw: Callable[[float, float], tuple[float, str] | None]) -> DelayNoise | None:
+        """Count one chance, and return its decision, or None if it has none.
 
         Without an override, `draw` is called with probability `level`.  It turns two random numbers into seconds and a line, or declines.
         """
-        if self._is_punctual and what not in ("order", "mock"):
+        if self._is_punctual and what not in ("order", "mock", "cancel"):
             return None
         noise, time = self._noise, self._world.now
         if time != self._time:
@@ -222,11 +281,11 @@ class DelaySource:
                 decision = DelayNoise(self._host, self._incarnation, what, time, ordinal, *drawn)
         if decision is None:
             return None
-        if noise.keep or what == "timeout":  # the summary of a marked test distinguishes the runs with a forced timeout
+        if noise.keep or what in ("timeout", "cancel"):  # the summary of a marked test distinguishes such runs
             noise.kept.append(decision)
         if self.expiries is not None and what == "timeout":
             self.expiries.add_delay(time, decision.seconds)
-        return decision.seconds
+        return decision
 
     def _choose_lateness(self, what: str, now: float, pending: Pending, longest: float, where: str) -> float:
         def draw(size: float, aim: float) -> tuple[float, str]:

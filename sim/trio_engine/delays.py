@@ -10,11 +10,12 @@ from math import inf
 from typing import Any
 
 import trio
-from trio._core._run import GLOBAL_RUN_CONTEXT, Runner
+from trio._core._run import GLOBAL_RUN_CONTEXT, Runner, Task
 
 from ..engines.deadlines import MAX_PENDING, Deadline, Kind, describe_deadline, locate_caller
 from ..engines.delays import DelaySource
 from ..engines.host_threads import HostThread, current
+from .batches import BY_AGE
 from .timers import OrderedDeadlines, Timer
 from .waiters import SleepTimer, TimeLimit
 
@@ -90,29 +91,57 @@ class DelayedDeadlines(OrderedDeadlines):
             return None
         return self._delays.next_check(self._now(), self._stall_end)
 
-    def end_stall(self) -> None:
-        """Note that the loop ticks."""
+    def end_stall(self, runner: Runner, time: float) -> None:
+        """Note that the loop ticks.  `time` is the world's."""
         self._stall_end, self.idle = None, False
-        if self.next_deadline() <= self._now():
+        is_due = self.next_deadline() <= self._now()
+        if is_due:
             self._delays.note_expired(self._now(), self._list_pending)
+        if self._delays.steps.is_counting:
+            tasks: list[object] = [BY_AGE(task) for task in runner.runq if _is_program_task(task, runner)]
+            self._delays.steps.begin(time, [*tasks, "a task whose timer is due"] if is_due else tasks)
+
+    def end_tick(self, runner: Runner) -> bool:
+        """Cancel a block or release a job, if the schedule says so.  Return True if the loop must tick again."""
+        has_cancelled = bool(self._delays.blocks) and self._delays.cancel_block(runner)
+        return self._delays.steps.release_jobs() or has_cancelled
 
     def slow_job(self, call: Callable[[], object]) -> Callable[[], object]:
         """Return a function that runs `call` with the delays of a job."""
-        return partial(self._run_job, call, locate_caller(sys._getframe(1)))
+        task = getattr(GLOBAL_RUN_CONTEXT, "task", None)
+        return partial(self._run_job, call, locate_caller(sys._getframe(1)), task and BY_AGE(task))
 
-    def _run_job(self, call: Callable[[], object], where: str) -> object:
+    def _run_job(self, call: Callable[[], object], where: str, task: object) -> object:
         __tracebackhide__ = True
         thread = current()
         assert thread is not None
-        self._sleep(thread, self._delays.choose_duration(where))
+        self._take_time(thread, where, task, has_run=False)
         self._sleep(thread, self._delays.choose_overrun(self._now(), self._list_pending))
         try:
             return call()
         finally:
             if not thread.is_ending:
-                self._sleep(thread, self._delays.choose_duration(where))
+                self._take_time(thread, where, task, has_run=True)
+
+    def _take_time(self, thread: HostThread, where: str, task: object, *, has_run: bool) -> None:
+        seconds, steps = self._delays.choose_job_delay(where, task, has_run=has_run)
+        if steps:
+            thread.wait(partial(self._wait_for_steps, seconds, steps))
+        else:
+            self._sleep(thread, seconds)
+
+    async def _wait_for_steps(self, seconds: float, steps: int) -> None:
+        with trio.CancelScope() as scope, self._delays.steps.waking_after(steps, scope.cancel):
+            await trio.sleep(seconds)
 
     def _sleep(self, thread: HostThread, seconds: float) -> None:
         end = self._now() + seconds
         while (until := self._delays.next_check(self._now(), end)) is not None:
             thread.wait(partial(trio.sleep_until, until))
+
+
+def _is_program_task(task: Task, runner: Runner) -> bool:
+    """Return True for the main task and its descendants."""
+    while task is not runner.main_task and task.parent_nursery is not None:
+        task = task.parent_nursery.parent_task
+    return task is runner.main_task

@@ -251,12 +251,12 @@ class TrioEngine:
             delayed.begin_stall(self._runner)
             if (until := delayed.stalled_until()) is not None:
                 return until
-            delayed.end_stall()
+            delayed.end_stall(self._runner, self._machine.world.now)
             try:
                 timeout = self._tick()
             except StopIteration:
                 return self._finish()
-            if timeout > 0.0 or self.halted:
+            if self.halted or (not delayed.end_tick(self._runner) and timeout > 0.0):
                 delayed.idle = True
                 return self._end_slice(timeout)
         raise LivelockError(_BUSY)

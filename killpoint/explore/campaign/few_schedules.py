@@ -5,14 +5,13 @@ from __future__ import annotations
 from ...report.formatting import format_count
 from ...sim.base.doubts import Doubt, Severity
 from ..nemeses.shares import UNMEASURED
-from ..support.time_limits import TimeLimit
 
 __all__ = ["doubt_few_schedules"]
 
 
-def doubt_few_schedules(schedules: int, limit: TimeLimit, severity: Severity, remedy: str) -> list[Doubt]:
+def doubt_few_schedules(schedules: int, limit: str, severity: Severity, remedy: str, untried: str = "nemeses") -> list[Doubt]:
     """Return a doubt if the limit has ended a search within its reserved schedules.  None at all is a graver doubt."""
     if not 0 < schedules < UNMEASURED:
         return []
-    ran = f"Only {format_count(schedules, 'schedule')} ran within the time limit of {limit.describe()}"
-    return [Doubt("few-schedules", severity, f"{ran}, so most nemeses had no turn.", remedy)]
+    ran = f"Only {format_count(schedules, 'schedule')} ran within the time limit of {limit}"
+    return [Doubt("few-schedules", severity, f"{ran}, so most {untried} had no turn.", remedy)]

@@ -59,7 +59,7 @@ class GapFinder:
                 self._unjudged[name.removeprefix(UNJUDGED)] += 1
             else:
                 self._unfinished[name] += 1
-        self._has_forced |= any(isinstance(each, DelayNoise) and each.what == "timeout" for each in record.noise)
+        self._has_forced |= any(isinstance(each, DelayNoise) and each.what in ("timeout", "cancel") for each in record.noise)
         self._has_collected |= any(isinstance(each, CollectionNoise) for each in record.noise)
 
     def list_doubts(self) -> list[Doubt]:
@@ -77,7 +77,7 @@ class GapFinder:
     def _describe_overlap(self) -> str:
         if self._overlap.found:
             return ""
-        if (self._has_forced or self._has_collected) and not self._overlap.had_rivals:  # the test is about timeouts or finalizers
+        if (self._has_forced or self._has_collected) and not self._overlap.had_rivals:  # the test is about cancellations or finalizers
             return ""
         if not self._is_concurrent:
             return "It starts no thread and no event loop, so there was nothing to reorder."

@@ -4,14 +4,17 @@
 | --- | --- |
 | 0 | no noise |
 | next | a stop of each thread of a lock cycle, if the run without noise has one |
-| next two | one preemption at the best places of that run |
+| next | the first cancellations of `singles.py`, and the next two entries of its list |
 | next | the threads start in reverse order |
-| later | planned switches, alternating with random noise |
+| later | the rest of that list, alternating with drawn schedules |
 
-If the test leaves garbage with finalizers, every fourth schedule is a garbage collection instead, and the others move up.
-With servers, only every fourth schedule is one of these.  Of the other three, two delay one message each and one has random delays.
+The drawn schedules are planned switches, alternating with random noise.  A test without threads gets only noise.
+With servers, three of four have random delays instead.
 
-A test without threads gets only noise.  Cost: a warm-up and one observed run, and one to four more for the later schedules.
+If the test leaves garbage with finalizers, every fourth schedule is a garbage collection, and the others move up.  With servers, that is
+every sixteenth.
+
+Cost: a warm-up and one observed run, and one to six more for the later schedules.
 """
 
 from __future__ import annotations
@@ -27,19 +30,20 @@ from ...sim.engines.debugging import ignoring_breakpoints
 from ...sim.noise import keyed_integer
 from ...sim.record import Record
 from ...sim.scenario import Scenario
-from ...sim.schedule import UPTIME, Noise, Override, Schedule
+from ...sim.schedule import UPTIME, Noise, Schedule
 from ...sim.session import run
 from ..calibration import log_uniform
 from ..nemeses.timing import add_process_delays, add_timing_noise
 from ..switches.preemptions import add_preemptions
 from ..switches.switch_plans import Plan, Planner, plan_deadlocks, plan_reversed_start
-from ..switches.thread_survey import Survey, SurveyedThread
+from ..switches.thread_survey import SurveyedThread
 from .garbage_plans import CollectionPlanner, plan_collections
 from .server_plans import draw_server_noise, plan_late_messages
+from .singles import Disturbance, MarkedSurvey, take_turns
 
 __all__ = ["MarkedSchedules"]
 
-_LIKELIEST = 2
+_LIKELIEST, _FIRST_CANCELLATIONS = 2, 50
 _COLLECT_EVERY = 4
 _SERVER_PERIOD = 4
 _MOCK_SHARE = 0.7
@@ -53,7 +57,7 @@ class MarkedSchedules:
 
     def __init__(self, scenario: type[Scenario], reference: str, seed: int, *, is_async: bool) -> None:
         self._scenario, self._reference, self._seed, self._is_async = scenario, reference, seed, is_async
-        self._survey: Survey | None = None
+        self._survey: MarkedSurvey | None = None
         self._round = -1
         self._plans: list[Plan] = []
         self._source: Iterator[Plan] = iter(())
@@ -65,35 +69,54 @@ class MarkedSchedules:
 
     def repeat_quiet_run(self) -> Record:
         """Run schedule 0, which must have run in this process before.  The first repetition also serves as the survey."""
-        if self._survey is not None or not self._scenario.preemption:
+        if self._survey is not None:
             with ignoring_breakpoints():
                 return run(self._create_quiet(0), self._scenario)
-        survey = Survey()
+        survey = MarkedSurvey(lines=self._scenario.preemption)
         record = survey.observe(self._create_quiet(0), self._scenario, judge=True)
-        self._survey = survey
+        self._survey, survey.sees_steps = survey, False
         return record
 
     def draw(self, number: int) -> Schedule:
         """Return a schedule.  The first call with a number above 0 may run the test."""
-        schedule = self._create_quiet(number)
+        quiet = self._create_quiet(0)
         if number == 0:
-            return schedule
-        random = Random(keyed_integer(self._seed, "marked", number))
+            return quiet
+        schedule, random = self._create_quiet(number), Random(keyed_integer(self._seed, "marked", number))
+        collections = self._count_collections(number)
+        if collections > self._count_collections(number - 1):
+            return self._add_collections(schedule, collections - 1, random)
+        number -= collections
+        if number <= len(self._opening):
+            return quiet.replace(overrides=self._opening[number - 1])
+        index, is_drawn = divmod(number - len(self._opening) - 1, 2)
+        if not is_drawn and index < len(self._later_singles):
+            return quiet.replace(overrides=self._later_singles[index])
+        turn = number - len(self._opening) - min(index + 1, len(self._later_singles))
+        return self._draw_at_random(schedule, turn, random)
+
+    def count_singles(self, runs: int) -> tuple[int, int]:
+        """Return how many single disturbances are among the first schedules, and how many the test has."""
+        runs -= self._count_collections(runs - 1)
+        later = min(max(runs - len(self._opening), 0) // 2, len(self._later_singles))
+        early = sum(plan in self._first_singles for plan in self._opening[: runs - 1])
+        return early + later, len(self._first_singles) + len(self._later_singles)
+
+    def _count_collections(self, number: int) -> int:
+        """Return how many of the schedules up to this one are garbage collections."""
+        count = number // (_COLLECT_EVERY * (_SERVER_PERIOD if self._scenario.outsiders else 1))
+        return count if count and self._scenario.preemption and self._collections else 0
+
+    def _draw_at_random(self, schedule: Schedule, number: int, random: Random) -> Schedule:
+        """Return a drawn schedule.  `number` counts only those, from 1."""
         if self._scenario.outsiders:
             if number % _SERVER_PERIOD:
-                return self._disturb_servers(schedule, number, random)
+                return add_process_delays(schedule.replace(noise=draw_server_noise(random)), self._scenario, random)
             number //= _SERVER_PERIOD
         if not self._scenario.preemption:
             return self._add_noise(schedule, random)
-        if number >= _COLLECT_EVERY and self._collections:
-            collections, turn = divmod(number, _COLLECT_EVERY)
-            if turn == 0:
-                return self._add_collections(schedule, collections - 1, random)
-            number -= collections
         if not self._take_survey():
             return self._add_noise(schedule, random)
-        if number <= len(self._opening):
-            return schedule.replace(overrides=self._opening[number - 1])
         plan = self._find_plan(number)
         if not plan:
             return self._add_noise(schedule, random)
@@ -104,18 +127,6 @@ class MarkedSchedules:
 
     def _create_quiet(self, number: int) -> Schedule:
         return Schedule(self._reference, seed=keyed_integer(self._seed, "noise", number) >> 1, uptime=UPTIME)
-
-    def _disturb_servers(self, schedule: Schedule, number: int, random: Random) -> Schedule:
-        """Return the schedule with the next late message if its number is odd and one is left, and otherwise with random delays."""
-        index, is_odd = divmod(number, 2)
-        if is_odd and index < len(self._late_messages):
-            return schedule.replace(overrides=(self._late_messages[index],))
-        return add_process_delays(schedule.replace(noise=draw_server_noise(random)), self._scenario, random)
-
-    @cached_property
-    def _late_messages(self) -> list[Override]:
-        self._take_survey()  # fills the caches
-        return plan_late_messages(self._create_quiet(0), self._scenario, Random(keyed_integer(self._seed, "late messages")))
 
     def _add_noise(self, schedule: Schedule, random: Random) -> Schedule:
         schedule = schedule.replace(noise=Noise(tasks=round(log_uniform(random, 0.05, 0.6), 2)))
@@ -135,7 +146,7 @@ class MarkedSchedules:
         self._take_survey()  # fills the caches
         return plan_collections(self._create_quiet(0), self._scenario)
 
-    def _take_survey(self) -> Survey:
+    def _take_survey(self) -> MarkedSurvey:
         if self._survey is None:
             with ignoring_breakpoints():
                 run(self._create_quiet(0), self._scenario, judge=False)  # fills the caches
@@ -143,20 +154,47 @@ class MarkedSchedules:
         assert self._survey is not None
         return self._survey
 
-    @cached_property
-    def _opening(self) -> list[Plan]:
-        """The plans of the first schedules.  The last one reverses the start of the threads, unless only the main thread was seen."""
+    def _list_singles(self, threads: list[SurveyedThread]) -> list[Disturbance]:
+        """Return the single disturbances, apart from the first cancellations."""
         survey = self._take_survey()
-        threads = survey.list_threads(assume_gil=self._scenario.assume_gil)
-        likeliest = Planner(threads, survey.seconds).list_likeliest(_LIKELIEST)
-        plans = [*plan_deadlocks(survey.cycles, threads)[:1], *likeliest, plan_reversed_start(threads)]
-        return [plan for plan in plans if plan]
+        preemptions, cancellations = Planner(threads, survey.seconds).list_singles(), survey.list_cancellations()[_FIRST_CANCELLATIONS:]
+        return take_turns([preemptions, self._late_jobs, self._late_messages, cancellations])
+
+    @cached_property
+    def _late_jobs(self) -> list[Disturbance]:
+        return self._take_survey().list_late_jobs(self._create_quiet(0), self._scenario)
+
+    @cached_property
+    def _late_messages(self) -> list[Disturbance]:
+        if not self._scenario.outsiders:
+            return []
+        return plan_late_messages(self._create_quiet(0), self._scenario, Random(keyed_integer(self._seed, "late messages")))
+
+    @cached_property
+    def _quiet_threads(self) -> list[SurveyedThread]:
+        return self._take_survey().list_threads(assume_gil=self._scenario.assume_gil)
+
+    @cached_property
+    def _first_singles(self) -> dict[Disturbance, None]:
+        likeliest = self._list_singles(self._quiet_threads)[:_LIKELIEST]
+        return dict.fromkeys([*self._take_survey().list_cancellations()[:_FIRST_CANCELLATIONS], *likeliest])
+
+    @cached_property
+    def _later_singles(self) -> list[Disturbance]:
+        known = self._opening
+        return [each for each in self._list_singles(self._all_threads if self._take_survey() else []) if each not in known]
+
+    @cached_property
+    def _opening(self) -> list[Disturbance]:
+        """The first schedules, which need no further survey."""
+        deadlocks = plan_deadlocks(self._take_survey().cycles, self._quiet_threads)[:1]
+        return [plan for plan in [*deadlocks, *self._first_singles, plan_reversed_start(self._quiet_threads)] if plan]
 
     @cached_property
     def _all_threads(self) -> list[SurveyedThread]:
         """The threads for the later schedules.  Other orders show other branches, and the main thread while the others are alive."""
         survey, quiet = self._take_survey(), self._create_quiet(0)
-        reversed_start = quiet.replace(overrides=self._opening[-1] if self._opening else ())
+        reversed_start = quiet.replace(overrides=plan_reversed_start(self._quiet_threads))
         for schedule in (reversed_start, quiet.replace(noise=Noise(threads=0.3))):
             survey.observe(schedule, self._scenario)
         return survey.list_threads(assume_gil=self._scenario.assume_gil)
@@ -166,12 +204,12 @@ class MarkedSchedules:
         threads, survey = self._all_threads, self._take_survey()
         deadlocks = [plan for plan in plan_deadlocks(survey.cycles, threads) if plan not in self._opening]
         random = Random(keyed_integer(self._seed, "plans", round_number))
-        return chain(deadlocks, Planner(threads, survey.seconds).draw_plans(random, [*self._opening, *deadlocks]))
+        return chain(deadlocks, Planner(threads, survey.seconds).draw_plans(random, [*self._opening, *self._later_singles, *deadlocks]))
 
     def _find_plan(self, number: int) -> Plan:
-        """Return the plan of a later schedule, or no plan if the schedule is left to the noise."""
+        """Return the plan of a drawn schedule, or no plan if the schedule is left to the noise."""
         period = 2 if self._is_async else 4
-        round_number, turn = divmod(number - len(self._opening) - 1, _ROUND)
+        round_number, turn = divmod(number - 1, _ROUND)
         if turn % period == 0:
             return ()
         if round_number != self._round:

@@ -29,8 +29,8 @@ _LATENESS = 0.05
 """In seconds.  Another client can connect and finish a transaction meanwhile, and the longest delay of the noise is the same."""
 
 
-def plan_late_messages(quiet: Schedule, scenario: type[Scenario], random: Random) -> list[Override]:
-    """Return a delay for each request, replication message and replay on a standby, in random order.  Cost: one traced run."""
+def plan_late_messages(quiet: Schedule, scenario: type[Scenario], random: Random) -> list[tuple[Override, ...]]:
+    """Return a delay for each request, reply, replication message and replay on a standby, in random order.  Cost: one traced run."""
     with ignoring_breakpoints():
         trace = run(quiet, scenario, trace=True).trace or ()
     servers = dict(find_servers(scenario))
@@ -43,12 +43,11 @@ def plan_late_messages(quiet: Schedule, scenario: type[Scenario], random: Random
         ordinal = sent[sender, receiver, event.time]
         sent[sender, receiver, event.time] += 1
         segment = event.detail.get("segment")
-        is_reply = sender in servers and receiver not in servers  # delaying the next request has the same effect
-        if isinstance(segment, TracedSegment) and segment.kind == "data" and not is_reply:
+        if isinstance(segment, TracedSegment) and segment.kind == "data":
             delays.append(MessageNoise(sender, receiver, 1, event.time, ordinal, _LATENESS))
     delays += [replace(point, seconds=_LATENESS) for point in read_scheduling_points(trace) if point.host in servers]
     random.shuffle(delays)
-    return delays
+    return [(delay,) for delay in delays]
 
 
 def draw_server_noise(random: Random) -> Noise:

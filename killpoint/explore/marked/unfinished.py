@@ -47,6 +47,8 @@ def noting_abandoned_tasks(note: Callable[[str], None]) -> Iterator[None]:
 
 
 def _describe_thread(thread: SimThread) -> Iterator[str]:
+    if thread.is_idle_worker:
+        return
     if own := select_program_frames(thread.frames()):
         yield f"a thread in {_name_function(own)}"
     elif thread.public is not None and thread.public in _threads_queues:

@@ -7,19 +7,24 @@ a small test are soon exhausted, and a large test starts with the most suspiciou
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
-from itertools import accumulate, islice, zip_longest
+from itertools import accumulate, zip_longest
 from random import Random
 from typing import NamedTuple
 
-from ...sim.schedule import Place, PreemptNoise
+from ...sim.schedule import Override, Place, PreemptNoise
 from .lock_orders import Cycle
 from .thread_survey import Site, SurveyedThread, find_conflicts, rate_site
 
-__all__ = ["Plan", "Planner", "draw_visit", "plan_deadlocks", "plan_reversed_start", "rate_threads"]
+__all__ = ["PASSES", "Plan", "Planner", "draw_visit", "plan_deadlocks", "plan_reversed_start", "rate_threads"]
 
 Plan = tuple[PreemptNoise, ...]
 
+PASSES = 4
+"""How many passes of a loop get a single disturbance."""
+_NO_CONFLICT = 0.5
+"""The weight of a place that shares no variable with another thread."""
 _DEPTHS, _DEPTH_WEIGHTS = (1, 2, 3, 4), (0.35, 0.3, 0.3, 0.05)
 _BLIND_SHARE = 0.12
 """The share of plans that ignore the names of variables, which aliases make misleading."""
@@ -148,19 +153,30 @@ class Planner:
         self._cumulative = list(accumulate(rated.weight for rated in self._rated))
         self._pairs: dict[tuple[int, int], list[RatedSite]] = {}
 
-    def list_likeliest(self, count: int) -> list[Plan]:
-        """Return up to `count` plans with one switch, at the best places.  A place is used once, even if several threads reach it."""
-        best: dict[Place, RatedSite] = {}
-        for rated in sorted(self._rated, key=lambda rated: (-rated.weight, rated.site.position)):
-            best.setdefault(rated.site.place, rated)
-        plans = []
-        for thread, site, _ in islice(best.values(), count):
-            switch = _Switch(thread, site, site.visits[0])
-            other = self._list_rivals(thread, site)[-1]
-            plans.append(_to_plan(self._align([switch], other)))
-        return plans
+    def list_singles(self) -> list[Plan]:
+        """Return a plan with one switch for each place, in its first passes and its last.  Packages have only their conflicts.
 
-    def draw_plans(self, random: Random, known: Sequence[Plan]) -> Iterator[Plan]:
+        The best places come first.  The weight of a place falls with each plan that it has had, also in another thread.
+        """
+        conflicting = {rated.site for rated in self._rated}
+        places = [RatedSite(thread, site, _NO_CONFLICT) for thread in self._all_threads for site in (*thread.sites, *thread.others)]
+        places = [each for each in places if each.site not in conflicting and not each.site.place.is_in_package]
+        visits = [
+            (number, rated, visit)
+            for rated in (*self._rated, *places)
+            for number, visit in enumerate(dict.fromkeys([*rated.site.visits[:PASSES], rated.site.visits[-1]]))
+        ]
+        used: Counter[Place] = Counter()
+        weighed = []
+        for _, (thread, site, weight), visit in sorted(visits, key=lambda each: (each[0], -each[1].weight, each[1].site.position)):
+            used[site.place] += 1
+            switches = [_Switch(thread, site, visit)]
+            if site in conflicting:
+                switches = self._align(switches, self._list_rivals(thread, site)[-1])
+            weighed.append((weight / used[site.place] ** 2, _to_plan(switches)))
+        return list(dict.fromkeys(plan for _, plan in sorted(weighed, key=lambda pair: -pair[0])))
+
+    def draw_plans(self, random: Random, known: Sequence[tuple[Override, ...]]) -> Iterator[Plan]:
         """Yield distinct plans that are not `known`, until new ones become rare."""
         seen = {frozenset(plan) for plan in known}
         repeats = 0

@@ -68,7 +68,10 @@ class Site:
 
 
 class SurveyedThread(NamedTuple):
-    """One thread of a host.  `sites` are in the order of its execution.  It accesses the names in `used`, and may write `changed`."""
+    """One thread of a host.  `sites` are in the order of its execution.  It accesses the names in `used`, and may write `changed`.
+
+    `others` are the places in the user's own files after which it accesses no variable.  It may use a file or a database there.
+    """
 
     host: str
     number: int
@@ -76,6 +79,7 @@ class SurveyedThread(NamedTuple):
     sites: list[Site]
     used: frozenset[str]
     changed: frozenset[str]
+    others: list[Site]
 
 
 def find_conflicts(site: Site, used: frozenset[str], changed: frozenset[str]) -> set[str]:
@@ -215,12 +219,14 @@ class Survey(ThreadObserver):
         threads = []
         for (host, number), log in self._logs.items():
             lines = list(log.lines.values())
-            sites = _list_sites(lines, parts, assume_gil=assume_gil)
+            places = _list_sites(lines, parts, assume_gil=assume_gil)
+            sites = [site for site in places if site.reads or site.writes or site.locks]
+            others = [site for site in places if not (site.reads or site.writes or site.locks or site.place.is_in_package)]
             accesses = [part for line in lines for part in parts.split(line)]
             changed = frozenset(name for part in accesses for name in part.locks)
             changed = changed.union(*(writes[host, code] for code in dict.fromkeys(id(line.code) for line in lines)))
             used = changed.union(*(part.reads for part in accesses))
-            threads.append(SurveyedThread(host, number, _place_of(lines[0], None), sites, used, changed))
+            threads.append(SurveyedThread(host, number, _place_of(lines[0], None), sites, used, changed, others))
         return threads
 
 
@@ -249,7 +255,7 @@ class _Parts:
 
 
 def _list_sites(lines: list[_Line], parts: _Parts, *, assume_gil: bool) -> list[Site]:
-    """Return the sites of one thread at which it can be preempted, and after which it accesses something."""
+    """Return the sites of one thread at which it can be preempted."""
     sites: dict[_Line, list[Site]] = {}
     for line in lines:
         kept = sites[line] = []
@@ -268,8 +274,7 @@ def _list_sites(lines: list[_Line], parts: _Parts, *, assume_gil: bool) -> list[
             for site in sites.get(line.preceding[0][-1], ()):
                 if site.place == line.call:
                     _add_accesses(kept[0], site)
-    accessing = [site for kept in sites.values() for site in kept if site.reads or site.writes or site.locks]
-    return sorted(accessing, key=lambda site: site.index)
+    return sorted((site for kept in sites.values() for site in kept), key=lambda site: site.index)
 
 
 def _add_accesses(earlier: Site, site: Site) -> None:

@@ -20,6 +20,8 @@ from ...threaded.thread import SimThread
 __all__ = ["CancellationInit", "adjust_next_poll", "describe_timer", "list_loop_deadlines", "list_main_sleep", "wait_out"]
 
 _MILLISECOND, _ROUNDING_ERROR = 0.001, 1e-10
+_RELEASE = 1e-6
+"""The seconds for which a loop stalls, so that a job that has waited for its step ends before the next one."""
 _CANCELLING = ("_release_waiter", "cancel")
 """The names of the callbacks of `wait` and of `call_later(seconds, task.cancel)`."""
 
@@ -140,8 +142,15 @@ def _poll_and_stall(thread: SimThread, delays: DelaySource | None, loop: Any, ti
     if thread.engine.world.config.exact_timers and timeout is not None and timeout > _MILLISECOND:
         # A selector rounds up to milliseconds.  No time has passed since `sleep(0.005)`, so an error in the last digit would add a whole one.
         timeout -= _ROUNDING_ERROR
-    events = select(timeout)
     if delays is None or thread.unwinds:
+        return select(timeout)
+    if delays.blocks and delays.cancel_block(loop):
+        timeout = 0
+    if delays.steps.release_jobs():
+        wait_out(thread, delays, _RELEASE)
+        timeout = 0
+    events = select(timeout)
+    if thread.unwinds:
         return events
     first = getattr(loop._scheduled[0], "description", None) if loop._scheduled else None
     now = thread.engine.clock.monotonic()
@@ -156,4 +165,7 @@ def _poll_and_stall(thread: SimThread, delays: DelaySource | None, loop: Any, ti
         delays.expiries.begin_iteration(loop, _list_due_deliveries(loop, now + loop._clock_resolution))
     if len(events) > 1 and delays.reverses_sockets():
         events.reverse()
+    if delays.steps.is_counting:
+        owners = (getattr(handle._callback, "__self__", None) for handle in loop._ready)
+        delays.steps.begin(engine.world.now, [owner.get_name() for owner in owners if isinstance(owner, asyncio.Task)])
     return events

@@ -100,6 +100,28 @@ async def test_it():
     run_tests(source).stdout.fnmatch_lines(lines)
 
 
+@pytest.mark.usefixtures("needs_redis")
+def test_a_race_that_needs_a_late_reply_is_found(run_tests):
+    pytest.importorskip("redis")
+    source = """
+import asyncio, redis.asyncio
+
+@pytest.mark.killpoint(servers={"cache": servers.redis()})
+async def test_it():
+    async with redis.asyncio.Redis(host="cache") as writer, redis.asyncio.Redis(host="cache") as reader:
+        await asyncio.gather(writer.ping(), reader.ping())
+        published = []
+        async def publish():
+            await writer.set("ready", 1)
+            published.append(True)
+        async def look():
+            await asyncio.sleep(0.04)
+            assert not await reader.get("ready") or published
+        await asyncio.gather(publish(), look())
+"""
+    run_tests(source).stdout.fnmatch_lines(["Shrunk to 1 decision*", "*cache -> test*"])
+
+
 @pytest.mark.usefixtures("needs_postgres")
 @pytest.mark.parametrize(
     ("statement", "is_racy"),

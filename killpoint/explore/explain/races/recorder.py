@@ -36,6 +36,7 @@ MAX_INSTRUCTIONS = 2_000_000
 """The most instructions that are recorded.  Each takes a few microseconds."""
 
 _DELAYS: dict[str, DisturbanceKind] = {"timer": "timer", "wakeup": "wakeup", "timeout": "timeout", "job": "job", "order": "sockets"}
+_DELAYS["cancel"] = "cancellation"
 """The kind of disturbance for each `DelayNoise.what`."""
 
 
@@ -160,6 +161,8 @@ class RaceRecorder(Observer, ThreadObserver):
             disturbance.after_entry = point is not None and point.is_entry
 
     def _delay(self, decision: DelayNoise) -> None:
+        if decision.what == "pool":  # it has no place
+            return
         if decision.what == "mock":  # the only delay that a task decides itself
             if (disturbance := self._disturb("mock", 0.0)) is not None:
                 disturbance.origin = decision.where
