@@ -112,8 +112,10 @@ class Statistics(msgspec.Struct, frozen=True):
     """The name and version of the real server of each host that ran one."""
     unused_servers: tuple[str, ...] = ()
     """The hosts among `servers` that got no request."""
+    changed_memory: tuple[str, ...] = ()
+    """The older objects that the run has changed.  It is empty once a replay has shown that the run does not depend on sharing them."""
     shared_state: tuple[str, ...] = ()
-    """The attributes of shared modules that the scenario's runs in this process have changed.  Only some runs look for more."""
+    """The shared objects whose changes no replay could check.  Only some runs look for more."""
     own_shared_state: tuple[str, ...] = ()
     """The part of those that is in the user's own modules."""
     key_use: KeyUse = KeyUse()

@@ -26,10 +26,12 @@ from ..report.text import run_lines, verdict_summary_lines
 from ..run import Timeline, reference_from, scenario_of
 from ..sim import codec
 from ..sim.base.doubts import list_waived
+from ..sim.base.run_options import RunOptions
 from ..sim.record import Record
 from ..sim.scenario import Scenario
 from ..sim.scenario.operations import require_sources
 from ..sim.schedule import Schedule, find_last_time
+from ..sim.session import check_own_memory
 from ..sim.session import run as run_simulated
 from ..sim.workload.call_targets import ClientSendTrace
 from .arguments import INTERRUPTED, UsageError
@@ -53,6 +55,7 @@ def run(options: Namespace) -> int:
         drawn = options.html is not None
         options.heartbeat.begin("running the schedule")
         record = run_simulated(schedule, scenario, trace=drawn, trace_to=None if drawn else ClientSendTrace())
+        record = check_own_memory(record, scenario, RunOptions(trace=drawn))
         if not drawn:  # the explanations would take the partial trace for the whole
             record = replace(record, trace=None)
         with Interruptible() as interrupt, abandon_runs(interrupt):

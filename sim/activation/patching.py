@@ -41,7 +41,7 @@ from ..interpose.network import (
     tls_contexts,
     tls_dates,
 )
-from ..interpose.packages import cffi_functions, cryptography_keys, libpq, psutil_calls, waitress_select
+from ..interpose.packages import anyio_backend, cffi_functions, cryptography_keys, libpq, psutil_calls, waitress_select
 from ..interpose.process import (
     credentials,
     daemon_threads,
@@ -81,7 +81,7 @@ _OTHER_MODULES = (
     *(daemon_threads, exit_hooks, file_input, host_signals, interpreter, logged_errors, logs, mutexes, resource_limits, system_info),
     unsupported,
     *(environment, times, randomness, shared_generators, uuids, object_ids),
-    *(c_calls, foreign, cryptography_keys, libpq, psutil_calls, waitress_select),
+    *(c_calls, foreign, anyio_backend, cryptography_keys, libpq, psutil_calls, waitress_select),
     *(finalize_callbacks, native_ids, waiters, scopes, thread_cache, trio_signals),
 )
 """The other modules whose `PATCHES` every world installs."""

@@ -1,4 +1,4 @@
-"""Keep one `SharedState` per scenario class."""
+"""Keep one `Scope` and one `SharedState` per scenario class."""
 
 from __future__ import annotations
 
@@ -9,14 +9,16 @@ from weakref import WeakKeyDictionary, ref
 
 from ..engines.driving import find_world
 from ..scenario import Scenario
-from ..state import is_user_module
+from ..scenario.hooks import TESTING_MEMBERS
+from ..state import Change, is_user_module
+from ..state.memory import Ledger, Scope
 from ..state.reach import Reach
 from ..state.shared import SharedState
 from ..world import World
 from .app_hosts import is_bundled, list_programs
 from .entry import App, app, list_started_apps
 
-__all__ = ["add_machine", "shared_state_of"]
+__all__ = ["add_machine", "is_undone", "shared_state_of", "update_scope"]
 
 _states: WeakKeyDictionary[type[Scenario], SharedState | None] = WeakKeyDictionary()
 _machines: WeakKeyDictionary[type, type[Scenario]] = WeakKeyDictionary()
@@ -27,13 +29,42 @@ def add_machine(machine: type, scenario: type[Scenario]) -> None:
     _machines[machine] = scenario
 
 
+def update_scope(scenario: type[Scenario]) -> Scope | None:
+    """Return the older objects that a run of the scenario can reach now, or None if it has no code of the user's."""
+    roots = scenario._kp_private_hooks().list_roots()
+    if not roots:
+        return None
+    # The classes keep these, because the objects refer to the classes, which would keep the entries of a weak dictionary alive.
+    if "_kp_scope" not in vars(scenario):
+        # Mutants and other sizes are subclasses, and their runs change the same objects.
+        ancestor = next((base for base in reversed(scenario.__mro__[:-1]) if not is_bundled(base) and issubclass(base, Scenario)), scenario)
+        if "_kp_ledger" not in vars(ancestor):
+            type.__setattr__(ancestor, "_kp_ledger", Ledger())
+        type.__setattr__(scenario, "_kp_scope", Scope(vars(ancestor)["_kp_ledger"]))
+    scope: Scope = vars(scenario)["_kp_scope"]
+    scope.update(roots, (vars(base).get(name) for base in scenario.__mro__ for name in TESTING_MEMBERS))
+    return scope
+
+
+def is_undone(scenario: type[Scenario], change: Change) -> bool:
+    """Return True if the runs of a scenario undo a change, and notice if they depend on it."""
+    scope: Scope | None = vars(scenario).get("_kp_scope")
+    return scope is not None and scope.image.covers(change)
+
+
+def _is_undone_weakly(reference: ref[type[Scenario]], change: Change) -> bool:
+    scenario = reference()
+    return scenario is not None and is_undone(scenario, change)
+
+
 def shared_state_of(scenario: type[Scenario]) -> SharedState | None:
     """Return the state that the scenario's hosts share.  Return None for a scenario of Killpoint's own without apps, which has none."""
     if scenario not in _states:
         roots = [*scenario.__mro__[:-1], *list_programs(scenario)]
         is_stateless = all(is_bundled(root) and not isinstance(root, App) for root in roots)
         find_reach = partial(_find_reach, ref(scenario))  # a strong reference would keep the entry alive
-        _states[scenario] = None if is_stateless else SharedState(roots, has_apps=_has_started_app, find_reach=find_reach)
+        covers = partial(_is_undone_weakly, ref(scenario))
+        _states[scenario] = None if is_stateless else SharedState(roots, has_apps=_has_started_app, find_reach=find_reach, covers=covers)
     return _states[scenario]
 
 

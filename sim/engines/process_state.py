@@ -60,6 +60,7 @@ class ProcessState:
         environment: The content of `os.environ`, once a program that is not an app has changed it.
         last_uuid: The timestamp of the latest `uuid1`, in units of 100 ns.
         module_globals: The process's copy of the globals of each standard module that keeps state there, by the module's name.
+        thread_pools: The process's workers in each pool of threads that it has used.
         libpq: The sockets and connections of PostgreSQL's C client, once the program has used it.
         tls_contexts: The process's additions to each `ssl.SSLContext` that it has used.
         thread_ids: The native ids that its other threads than the main one have received.
@@ -85,6 +86,7 @@ class ProcessState:
     stack_size: int = 0
     generator: Random | None = None
     own_generators: dict[Random, Random] = field(default_factory=dict)
+    thread_pools: WeakKeyDictionary[Any, Any] = field(default_factory=WeakKeyDictionary)
     object_numbers: Any = None
     hashed: Counter[str] = field(default_factory=Counter)
     exit_hooks: list[tuple[object, Callable[[], object]]] = field(default_factory=list)

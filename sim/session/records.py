@@ -9,13 +9,13 @@ from __future__ import annotations
 from ...properties.history import History, Value
 from ..record import ENDED, Record, Statistics
 from ..schedule import Schedule
-from ..state.shared import SharedState
 from ..workload.call_targets import find_call_targets
 from ..workload.clients import Clients
 from ..workload.key_use import count_key_use
 from ..world import World
 from .dispatcher import Dispatcher
 from .injector import Injector
+from .isolation import Isolation
 from .recovery_phase import RecoveryPhase
 from .verdicts import Verdicts
 
@@ -32,14 +32,15 @@ class RecordBuilder:
         injector: Injector,
         dispatcher: Dispatcher,
         recovery: RecoveryPhase,
-        shared: SharedState | None,
+        isolation: Isolation,
     ) -> None:
         self._world = world
         self._clients = clients
         self._injector = injector
         self._dispatcher = dispatcher
         self._recovery = recovery
-        self._shared = shared
+        self._shared = isolation.shared
+        self._memory = isolation.memory
 
     def build(self, schedule: Schedule, verdicts: Verdicts, *, pinned: Schedule | None, changed: dict[str, Value]) -> Record:
         """Return the record of the run so far."""
@@ -95,6 +96,7 @@ class RecordBuilder:
             servers={name: server.version for name, server in servers.items()},
             unused_servers=tuple(name for name, server in servers.items() if not server.is_used),
             threaded_code=tuple(sorted(world.noise.threaded_code)),
+            changed_memory=() if self._memory is None else tuple(self._memory.changed),
             shared_state=() if self._shared is None else self._shared.inspect(),
             own_shared_state=() if self._shared is None else self._shared.own_names,
             key_use=count_key_use(

@@ -11,7 +11,9 @@ from types import CellType, MemberDescriptorType, ModuleType
 from typing import Any
 from weakref import WeakKeyDictionary
 
-__all__ = ["MISSING", "SCALARS", "Attribute", "Attributes", "FunctionCache", "Holder", "Items", "Value"]
+from ..cpython.contents import read_cache, write_cache
+
+__all__ = ["CACHE", "MISSING", "SCALARS", "Attribute", "Attributes", "Content", "FunctionCache", "Holder", "Items", "Value"]
 __all__ += ["attributes_of", "create_holders", "globals_of"]
 
 MISSING: Any = object()
@@ -19,7 +21,10 @@ MISSING: Any = object()
 
 SCALARS = frozenset({type(None), bool, int, float, complex, str, bytes})
 
-_CACHE = type(functools.cache(int))
+Content = list[tuple[Any, Any]]
+"""The keys and values of a holder."""
+
+CACHE = type(functools.cache(int))
 
 
 def globals_of(module: object) -> dict[str, Any]:
@@ -46,6 +51,9 @@ class Holder:
 
     __slots__ = ("is_of_decorator", "owner", "parent", "path", "saved", "variables")
 
+    has_elements = False
+    """Whether each value is its own key, and may occur more than once."""
+
     def __init__(self, owner: Any, path: str) -> None:
         self.owner = owner
         self.parent: object = None
@@ -54,11 +62,11 @@ class Holder:
         self.path = path
         self.saved = self.read()
 
-    def read(self) -> list[tuple[Any, Any]]:
+    def read(self) -> Content:
         """Return the keys and values.  They are pairs, because hashing a key could call the program."""
         raise NotImplementedError
 
-    def write(self, content: list[tuple[Any, Any]]) -> None:
+    def write(self, content: Content) -> None:
         """Replace the content with an earlier result of `read`."""
         raise NotImplementedError
 
@@ -90,11 +98,11 @@ class Items(Holder):
 
     __slots__ = ()
 
-    def read(self) -> list[tuple[Any, Any]]:
+    def read(self) -> Content:
         """Return the items."""
         return list(dict.items(self.owner))
 
-    def write(self, content: list[tuple[Any, Any]]) -> None:
+    def write(self, content: Content) -> None:
         """Replace the items."""
         kind: Any = OrderedDict if issubclass(type(self.owner), OrderedDict) else dict
         kind.clear(self.owner)
@@ -109,15 +117,15 @@ class Items(Holder):
 class Attributes(Holder):
     """The attributes of a module, a class or an instance."""
 
-    __slots__ = ("_namespace",)
+    __slots__ = ("namespace",)
 
     def __init__(self, owner: Any, path: str, namespace: Any) -> None:
-        self._namespace = namespace
+        self.namespace = namespace
         super().__init__(owner, path)
 
-    def read(self) -> list[tuple[Any, Any]]:
+    def read(self) -> Content:
         """Return the attributes."""
-        return list(self._namespace.items())
+        return list(self.namespace.items())
 
     def is_hidden(self, key: object) -> bool:
         """Return True for a special name, one that pytest has added, or the bookkeeping of a weak dictionary."""
@@ -127,11 +135,11 @@ class Attributes(Holder):
 
     def views(self) -> tuple[Collection[object], ...]:
         """Return the values."""
-        return (self._namespace.values(),)
+        return (self.namespace.values(),)
 
     def get(self, name: str) -> object:
         """Return an attribute, or `MISSING`."""
-        return self._namespace.get(name, MISSING)
+        return self.namespace.get(name, MISSING)
 
     def assign(self, name: str, value: object) -> None:
         """Set an attribute, or delete it if `value` is `MISSING`."""
@@ -143,9 +151,9 @@ class Attributes(Holder):
         elif is_class:
             type.__setattr__(self.owner, name, value)
         elif value is MISSING:
-            del self._namespace[name]
+            del self.namespace[name]
         else:
-            self._namespace[name] = value
+            self.namespace[name] = value
 
     def name(self, key: object) -> str:
         """Return the path of an attribute."""
@@ -155,18 +163,18 @@ class Attributes(Holder):
 class Attribute(Holder):
     """One entry of `Attributes`, whose earlier value was `saved`."""
 
-    __slots__ = ("_name",)
+    __slots__ = ("attribute",)
 
     def __init__(self, attributes: Attributes, name: str, saved: object) -> None:
-        self._name = name
+        self.attribute = name
         super().__init__(attributes, attributes.name(name))
         self.saved = [(name, saved)]
 
-    def read(self) -> list[tuple[Any, Any]]:
+    def read(self) -> Content:
         """Return the name and the value."""
-        return [(self._name, self.owner.get(self._name))]
+        return [(self.attribute, self.owner.get(self.attribute))]
 
-    def write(self, content: list[tuple[Any, Any]]) -> None:
+    def write(self, content: Content) -> None:
         """Set the value."""
         self.owner.assign(*content[0])
 
@@ -178,7 +186,7 @@ class _Slots(Holder):
         self._slots = slots
         super().__init__(owner, path)
 
-    def read(self) -> list[tuple[Any, Any]]:
+    def read(self) -> Content:
         return [(slot, self._get(slot)) for slot in self._slots]
 
     def _get(self, slot: Any) -> object:
@@ -187,7 +195,7 @@ class _Slots(Holder):
         except AttributeError, ValueError:  # an empty slot or cell
             return MISSING
 
-    def write(self, content: list[tuple[Any, Any]]) -> None:
+    def write(self, content: Content) -> None:
         for slot, value in content:
             if value is not MISSING:
                 slot.__set__(self.owner, value)
@@ -203,14 +211,16 @@ class _Elements(Holder):
 
     __slots__ = ("_kind",)
 
+    has_elements = True
+
     def __init__(self, owner: Any, path: str, kind: Any) -> None:
         self._kind = kind
         super().__init__(owner, path)
 
-    def read(self) -> list[tuple[Any, Any]]:
+    def read(self) -> Content:
         return [(element, element) for element in self._kind.__iter__(self.owner)]
 
-    def write(self, content: list[tuple[Any, Any]]) -> None:
+    def write(self, content: Content) -> None:
         self._kind.clear(self.owner)
         add = set.update if self._kind is set else self._kind.extend
         add(self.owner, [element for element, _ in content])
@@ -221,11 +231,11 @@ class Value(Holder):
 
     __slots__ = ()
 
-    def read(self) -> list[tuple[Any, Any]]:
+    def read(self) -> Content:
         """Return the content as one value."""
         return [(None, bytes(self.owner) if type(self.owner) is bytearray else repr(self.owner))]
 
-    def write(self, content: list[tuple[Any, Any]]) -> None:
+    def write(self, content: Content) -> None:
         """Replace the bytes.  A count cannot be set."""
         if type(self.owner) is bytearray:
             self.owner[:] = content[0][1]
@@ -240,19 +250,28 @@ class FunctionCache(Holder):
 
     __slots__ = ()
 
-    def read(self) -> list[tuple[Any, Any]]:
+    def read(self) -> Content:
         """Return the entries, which only the garbage collector can see."""
-        own = vars(self.owner)
-        parts = gc.get_referents(self.owner)
-        entries = next((part for part in reversed(parts) if type(part) is dict and part is not own), {})
-        if self.owner.cache_info().maxsize is None:
-            return list(entries.items())
-        following = dict(zip(map(id, parts[:-1]), parts[1:], strict=True))  # a bounded cache lists each key before its result
-        return [(key, following.get(id(key))) for key in entries]
+        entries = self._find_entries()
+        return read_cache(self.owner) if entries is None else list(entries.items())
 
-    def write(self, content: list[tuple[Any, Any]]) -> None:  # noqa: ARG002
-        """Empty the cache, because entries cannot be put back."""
-        self.owner.cache_clear()
+    def write(self, content: Content) -> None:
+        """Replace the entries."""
+        entries = self._find_entries()
+        if entries is None:
+            write_cache(self.owner, content)
+        else:
+            entries.clear()
+            entries.update(content)
+
+    def views(self) -> tuple[Collection[object], ...]:
+        """Return the keys and the results of a cache without a limit."""
+        entries = self._find_entries()
+        return () if entries is None else (entries.keys(), entries.values())
+
+    def _find_entries(self) -> dict[Any, Any] | None:
+        """Return the results by their keys, or None for a cache with a limit, which has a linked list."""
+        return gc.get_referents(self.owner)[1] if self.owner.cache_info().maxsize is None else None
 
     def has_changed(self) -> bool:
         """Compare the entries only if the cache is full, because otherwise its size shows a change."""
@@ -263,7 +282,7 @@ class FunctionCache(Holder):
 def create_holders(value: Any, path: str) -> Iterator[Holder]:
     """Yield a holder for each mutable part of an object that is neither a module nor a class."""
     kind = type(value)
-    if kind is _CACHE:
+    if kind is CACHE:
         yield FunctionCache(value, path)
         return
     if kind is count or kind is bytearray:

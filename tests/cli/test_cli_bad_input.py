@@ -53,11 +53,11 @@ def complaint(killpoint: Killpoint, *arguments: object) -> str:
     ("old", "new", "expected"),
     [
         (
-            "schedule/8",
             "schedule/9",
-            "bad.json, line 2: made by a newer Killpoint (format 9, this one reads 1 to 8): upgrade killpoint",
+            "schedule/10",
+            "bad.json, line 2: made by a newer Killpoint (format 10, this one reads 1 to 9): upgrade killpoint",
         ),
-        ("killpoint.schedule/8", "jepsen.history/1", "bad.json, line 2: format 'jepsen.history/1' is not killpoint.schedule/8"),
+        ("killpoint.schedule/9", "jepsen.history/1", "bad.json, line 2: format 'jepsen.history/1' is not killpoint.schedule/9"),
         ("explore_scenarios.py:Forgetful", "atlantis", "bad.json, line 3: there is no scenario 'atlantis'"),
         ("explore_scenarios.py:Forgetful", "explore_scenarios.py:Forgetfull", "has nothing called 'Forgetfull'; its scenarios: "),
         ("explore_scenarios.py:Forgetful", "no_such.py:X", "bad.json, line 3: the scenario 'no_such.py:X' cannot be loaded"),

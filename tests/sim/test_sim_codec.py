@@ -130,7 +130,7 @@ WRONG = [
         2,
         "made by a newer Killpoint (format 9, this one reads 1 to 8)",
     ),
-    ('"format": "killpoint.schedule/1"', '"format": "sqlite"', 2, "format 'sqlite' is not killpoint.schedule/8"),
+    ('"format": "killpoint.schedule/1"', '"format": "sqlite"', 2, "format 'sqlite' is not killpoint.schedule/9"),
     ('"format": "killpoint.schedule/1"', '"format": 1', None, 'it has no "format"'),
     (' "scenario": "Register",\n', "", None, 'the schedule has no "scenario"'),
     ('"scenario": "Register"', '"scenario": 5', 3, '"scenario": Expected `str`'),

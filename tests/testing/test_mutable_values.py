@@ -99,7 +99,7 @@ def test_a_saved_schedule_replays_with_the_same_types_and_digest(tmp_path):
         cluster.call("echo", ["$list", {"$dict": (1,)}])
         original = cluster.finish()
     path = cluster.save(tmp_path / "run.json")
-    assert json.loads(path.read_text())["format"] == "killpoint.schedule/8"
+    assert json.loads(path.read_text())["format"] == "killpoint.schedule/9"
     replay = killpoint.load(path, Shop)
     assert replay.record.digest == original.record.digest
     assert [each.describe() for each in replay.history.operations] == [each.describe() for each in original.history.operations]

@@ -1,9 +1,10 @@
 """Finish a run in the same way for every entry point, so that its verdict does not depend on which one has made it.
 
-One execution of a schedule cannot decide everything.  `finish_run` adds further runs in three cases:
+One execution of a schedule cannot decide everything.  `finish_run` adds further runs in four cases:
 
 - Unless schedule 0 shows that an app works, the app runs without faults (`first_run.py`).  A mistake in its set-up would waste the search.
 - If only the final state is wrong, the run is repeated with time to catch up (`support/catch_up.py`).
+- A passing run that has changed older objects is repeated with own memory for each start of a host (`sim/session/own_memory.py`).
 - Some passing schedules are repeated without their faults (`fault_free.py`), because only such a run shows a hang that needs no fault.
 
 A caller omits a step only through an argument.
@@ -22,6 +23,7 @@ from ...sim.base.run_options import FULL, RunOptions
 from ...sim.record import HeldSteps, Record, ShortRun, SingleFault
 from ...sim.scenario import Scenario
 from ...sim.schedule import Schedule
+from ...sim.session import check_own_memory
 from ..generate import calibrate
 from ..support.catch_up import repeat_with_catch_up
 from .fault_free import find_fault_free_failure, plan_fault_free_run
@@ -60,7 +62,7 @@ def finish_run(
         record: The schedule's own run.
         scenario: The scenario class.
         number: The position of the run in its search.
-        rerun: Executes the schedule again, with time to catch up.
+        rerun: Executes the schedule again, with time to catch up or with own memory.
         first_run_seed: The seed of the calls in an app's first run, or None to omit that run.  It only reports early what the search
             would report as a crash, or with the doubts `nothing-ok` and `operation-never-ok`.
         refuse_fault_free: Returns the reason why the run must not be repeated without its faults, or "".  A search in which it refuses
@@ -73,6 +75,7 @@ def finish_run(
     if number == 0 and first_run_seed is not None:
         record = check_first_run(scenario, record, first_run_seed) or record
     record = repeat_with_catch_up(record, rerun)
+    record = check_own_memory(record, scenario, options, run=lambda schedule: repeat_with_catch_up(rerun(schedule), rerun))
     if record.failure is not None or check_watcher.stopped:  # a request to stop should not wait for another run
         return record
     if refuse_fault_free is not None and plan_fault_free_run(scenario, number, record) is not None:

@@ -2,8 +2,7 @@
 
 A module may create a worker, an event loop or a connection at its first use, and keep it.  Such a resource ends with the run's host, so
 later runs and later tests would use a dead one.  The module, class, instance or container that has received it therefore gets back all
-the content that it had before the run.  So do the lists, dictionaries and sets among the test's parameters, which a test often
-uses up.  A search may `add` further holders.
+the content that it had before the run.  A search may `add` further holders.
 
 Cost: a comparison of all imported packages in the first run of a test.  Later runs repair only the holders that it has found.
 """
@@ -13,7 +12,7 @@ from __future__ import annotations
 import gc
 import sys
 from collections import deque
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from functools import cache
 from types import FrameType, FunctionType, ModuleType
 
@@ -34,13 +33,9 @@ def _watch_modules() -> StateWatch:
 
 
 class Leftovers:
-    """The holders that are repaired after each run of one test.  `parameters` are its values from `parametrize`."""
+    """The holders that are repaired after each run of one test."""
 
-    def __init__(self, parameters: Mapping[str, object]) -> None:
-        self._parameters = StateWatch(lambda _module: False, list_standard_objects())
-        for name, value in parameters.items():
-            if type(value) in (list, dict, set, tuple):
-                self._parameters.add_object(name, value)
+    def __init__(self) -> None:
         self._runs = 0
         self._holders: dict[Holder, list[tuple[object, object]]] = {}
         """Each holder, with its content before the current run."""
@@ -68,8 +63,6 @@ class Leftovers:
             for change in list(_watch_modules().find_changes()):
                 if change.holder not in self._holders and _holds_resource(change):
                     self._holders[change.holder] = change.holder.saved
-        for holder in dict.fromkeys(change.holder for change in self._parameters.find_changes()):
-            restore(holder, holder.saved)
         for holder, content in self._holders.items():
             restore(holder, content)
 

@@ -17,15 +17,17 @@ _ADVICE = "Keep it in an object that the host creates, or run the host with kill
 
 
 class SharedStateCause(msgspec.Struct, frozen=True):
-    """The state without which a failure disappears.
+    """The shared state on which a failure depends.
 
     Attributes:
         names: The attributes that hold it.
         packages: The packages that the schedule would have to reload, if that is enough.
+        needs_own_memory: Whether the run fails only if hosts do not share the state.  Otherwise it fails only if they do.
     """
 
     names: tuple[str, ...]
     packages: tuple[str, ...] = ()
+    needs_own_memory: bool = False
 
 
 def _list_names(names: Sequence[str]) -> str:
@@ -45,6 +47,12 @@ def shared_cause_lines(cause: SharedStateCause | None) -> list[str]:
     if cause is None:
         return []
     state = _list_names(cause.names or cause.packages)
+    if cause.needs_own_memory:
+        first = f"This failure needs separate memory: each start of a host has its own {state} here, as a real process would."
+        return [
+            first,
+            "The run passes if hosts share it and no kill resets it.  If it stands for an external service, waive `shared-state`.",
+        ]
     lines = [f"Shared state causes this failure: the run passes if each start of a host has its own {state}."]
     if cause.packages:
         packages = ", ".join(f'"{clean(package, 60)}"' for package in cause.packages)

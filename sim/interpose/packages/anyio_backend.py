@@ -1,15 +1,51 @@
 """Adapt to anyio on asyncio, which has its own worker threads and cancel scopes."""
 
 import sys
-from collections.abc import Container
+from collections.abc import Callable, Container
+from functools import partialmethod
 from queue import Queue
 from typing import Any
 
 from ...engines.cancellations import find_anyio_handle
+from ...engines.patches import Toggle
+from ...engines.process_state import state_of
 from ...threaded.context import here
+from .. import current as running
 from ..threaded.jobs import slow_job
 
-__all__ = ["find_anyio_idle_waits", "is_protected_by_anyio", "slow_anyio_worker"]
+__all__ = ["ANYIO_BACKEND", "PATCHES", "find_anyio_idle_waits", "is_protected_by_anyio", "separate_anyio_pools", "slow_anyio_worker"]
+
+ANYIO_BACKEND = "anyio._backends._asyncio"
+
+
+def _submit_to_own_pool(shared: Any, real: Callable[..., Any], *arguments: Any, **keywords: Any) -> Any:
+    machine = running.machine()
+    if machine is None:
+        return real(shared, *arguments, **keywords)
+    pools = state_of(machine).thread_pools
+    if shared not in pools:
+        pools[shared] = type(shared)(shared.max_idle_time)
+    return real(pools[shared], *arguments, **keywords)
+
+
+def _find_pool_class() -> Any:
+    return getattr(sys.modules.get(ANYIO_BACKEND), "WorkerThreadPool", None)
+
+
+def separate_anyio_pools() -> None:
+    """Give each start of a host its own workers.  Since 4.17, anyio has one pool for the whole process.  Call this after its import."""
+    kind = _find_pool_class()
+    if kind is not None and not isinstance(vars(kind)["submit"], partialmethod):
+        kind.submit = partialmethod(_submit_to_own_pool, kind.submit)
+
+
+def _restore_anyio_pool() -> None:
+    kind = _find_pool_class()
+    if kind is not None and isinstance(adapted := vars(kind)["submit"], partialmethod):
+        kind.submit = adapted.args[0]
+
+
+PATCHES = (Toggle(separate_anyio_pools, _restore_anyio_pool),)
 
 
 class _AnyioQueue(Queue[Any]):
@@ -36,7 +72,7 @@ def find_anyio_idle_waits(public: object) -> Container[object] | None:
 
 def _find_job_queue(public: object) -> Any:
     queue = vars(public).get("queue")
-    return queue if type(public).__module__ == "anyio._backends._asyncio" and type(queue) is Queue else None
+    return queue if type(public).__module__ == ANYIO_BACKEND and type(queue) is Queue else None
 
 
 def is_protected_by_anyio(task: Any) -> bool:
@@ -48,7 +84,7 @@ def is_protected_by_anyio(task: Any) -> bool:
             return True
     elif handle._finished_event.statistics().tasks_waiting:
         return True
-    states = getattr(sys.modules.get("anyio._backends._asyncio"), "_task_states", {})
+    states = getattr(sys.modules.get(ANYIO_BACKEND), "_task_states", {})
     scope = getattr(states.get(task), "cancel_scope", None)
     while scope is not None and scope._host_task is task:
         if scope.shield or scope.cancel_called:

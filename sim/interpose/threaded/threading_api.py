@@ -151,13 +151,16 @@ def _create_pool(
 
 
 def _submit(thread: SimThread, pool: Any, /, *args: Any, **kwargs: Any) -> Any:
-    # An executor in a module global outlives its process.  Its workers and queued calls must not.
+    # An executor in a module global serves all hosts, and outlives their processes.  Each has its own workers and queued calls.
+    machine = machine_of(thread.engine)
     if getattr(pool, "_killpoint_engine", lambda: None)() is not thread.engine:
         vars(pool).setdefault("_killpoint_real", (pool._threads, pool._work_queue, pool._idle_semaphore))
         thread.engine.at_teardown.append(partial(_restore_pool, weakref.ref(pool)))
         pool._killpoint_engine = weakref.ref(thread.engine)
-        pool._threads, pool._work_queue, pool._idle_semaphore = set(), SimpleQueue(), threading.Semaphore(0)
-    machine = machine_of(thread.engine)
+        pools = state_of(machine).thread_pools
+        if pool not in pools:
+            pools[pool] = set(), SimpleQueue(), threading.Semaphore(0)
+        pool._threads, pool._work_queue, pool._idle_semaphore = pools[pool]
     if args:
         args = (machine.world.lifetimes.watch_job(machine, args[0]), *args[1:])
     if machine.delays is not None and args:
