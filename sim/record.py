@@ -115,7 +115,7 @@ class Statistics(msgspec.Struct, frozen=True):
     changed_memory: tuple[str, ...] = ()
     """The older objects that the run has changed.  It is empty once a replay has shown that the run does not depend on sharing them."""
     shared_state: tuple[str, ...] = ()
-    """The shared objects whose changes no replay could check.  Only some runs look for more."""
+    """The shared attributes that the scenario's runs in this process have changed, and that are not undone.  Few runs look."""
     own_shared_state: tuple[str, ...] = ()
     """The part of those that is in the user's own modules."""
     key_use: KeyUse = KeyUse()

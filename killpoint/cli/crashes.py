@@ -42,6 +42,7 @@ from ..sim.base.doubts import list_waived
 from ..sim.base.user_errors import AuthorError
 from ..sim.record import Record
 from ..sim.schedule import Inject
+from ..sim.session import check_own_memory
 from ..sim.session import run as run_schedule
 from .arguments import FAILED, INTERRUPTED, UNKNOWN, VALID, UsageError
 from .console import ProgressLog, is_foreign, print_json, progress_bar, show, tell, verdict_to_dict
@@ -277,7 +278,8 @@ class _Sweep:
     # -- failures ---------------------------------------------------------------------------------
 
     def _record(self, violation: SweepViolation) -> Record:
-        return run_schedule(schedule_with(self._workload, violation.crashes, violation.calls), self.scenario)
+        schedule = schedule_with(self._workload, violation.crashes, violation.calls)
+        return check_own_memory(run_schedule(schedule, self.scenario), self.scenario)
 
     def _save_failure(self, violation: SweepViolation, progress: Progress) -> None:
         """Save the first failure for a reason right away.  It is shrunk after all crashes have run."""

@@ -248,7 +248,7 @@ def test_a_test_that_fails_or_hangs_still_tears_its_fixtures_down(run_tests):
 
 
 @pytest.mark.medium
-def test_state_that_outlives_a_run_is_named(run_tests):
+def test_each_run_undoes_the_changes_to_globals_and_wider_fixtures(run_tests):
     result = run_tests("""
         pytestmark = pytest.mark.killpoint(examples=3)
         CACHE = {"names": {}}
@@ -257,19 +257,33 @@ def test_state_that_outlives_a_run_is_named(run_tests):
         def seen():
             return []
 
-        def test_harmless():
+        def test_global():
+            assert not CACHE["names"]
             CACHE["names"]["a"] = 1
 
-        def test_harmful(seen):
+        def test_fixture(seen):
             seen.append(1)
             assert seen == [1]
     """)
-    result.assert_outcomes(failed=2)
-    result.stdout.fnmatch_lines(["*shared-state*It changes `test_it.CACHE`*", "depends on earlier runs: *", "It changes `seen`*"])
+    result.assert_outcomes(passed=2)
+    result.stdout.no_fnmatch_line("*shared-state*")
 
 
 @pytest.mark.medium
-def test_state_in_the_modules_of_the_application_is_named(run_tests, pytester):
+def test_state_that_runs_cannot_undo_is_named(run_tests):
+    result = run_tests("""
+        SEEN = []
+
+        @pytest.mark.killpoint(examples=3)
+        def test_harmful():
+            globals()["SEEN"].append(1)
+            assert globals()["SEEN"] == [1]
+    """)
+    result.stdout.fnmatch_lines(["*depends on earlier runs: *", "*It changes `test_it.SEEN`*"])
+
+
+@pytest.mark.medium
+def test_state_in_the_modules_of_the_application_is_undone(run_tests, pytester):
     pytester.makepyfile(early="client = None", late="instances = {}")
     result = run_tests("""
         import early
@@ -277,10 +291,12 @@ def test_state_in_the_modules_of_the_application_is_named(run_tests, pytester):
         @pytest.mark.killpoint(examples=3)
         def test_singletons():
             import late
-            early.client = early.client or object()
+            assert early.client is None and not late.instances
+            early.client = object()
             late.instances.setdefault(int, 0)
     """)
-    result.stdout.fnmatch_lines(["*It changes `early.client`, `late.instances`*"])
+    result.assert_outcomes(passed=1)
+    result.stdout.no_fnmatch_line("*shared-state*")
 
 
 @pytest.mark.medium

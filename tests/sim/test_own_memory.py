@@ -15,6 +15,8 @@ from sortedcontainers import SortedDict
 
 from killpoint import Cluster, ClusterMachine, PropertyFailedError, Scenario, faults, operation, unique
 from killpoint.explore.campaign.loop import search
+from killpoint.explore.crashes.sweep import CrashSweep
+from killpoint.explore.crashes.workload import workload
 from killpoint.explore.explain.shared_state import explain_shared_state
 from killpoint.properties import Durable
 from killpoint.report.failures.shared_state import SharedStateCause
@@ -84,7 +86,11 @@ def add_kill_add(scenario):
 
 HOLDERS = {
     "global": ("ITEMS = {}", "ITEMS", "system.ITEMS"),
-    "assigned global": ("def get():\n global ITEMS\n try: return ITEMS\n except NameError: ITEMS = {}\n return ITEMS", "get()", "system.ITEMS"),
+    "assigned global": (
+        "def get():\n global ITEMS\n try: return ITEMS\n except NameError: ITEMS = {}\n return ITEMS",
+        "get()",
+        "system.ITEMS",
+    ),
     "singleton": ("class Hub:\n one = None\n def get():\n  Hub.one = Hub.one or {0: 0}\n  return Hub.one", "Hub.get()", "system.Hub.one"),
     "constructor": ("ITEMS = {}\nclass Db:\n def __init__(self): self.items = ITEMS", "Db().items", "system.ITEMS"),
     "slot": ("class Db:\n __slots__ = ['items']\nDB = Db()\nDB.items = {}", "DB.items", "system.DB.items"),
@@ -156,6 +162,25 @@ def test_a_failure_that_needs_own_memory_names_the_one_object():
         add_kill_add(declare(main))
 
 
+@pytest.mark.slow
+def test_a_crash_sweep_finds_a_store_that_is_only_in_memory():
+    scenario = declare(Server())
+    sweep, outcomes = CrashSweep(scenario, workload(scenario, 3, settings={}), kinds=["kill"]), []
+    sweep.carry_out(outcomes.extend, range(len(sweep.plan().crashes)))
+    assert "Durable(add)" in {outcome.property for outcome in outcomes}
+
+
+def test_a_run_that_fails_whenever_it_is_repeated_is_a_doubt():
+    seen, tickets = [], iter([1])
+
+    def take():
+        seen.append(1)
+        assert next(tickets, None)
+
+    record = decide(declare_durable(take))
+    assert (record.failure, [doubt.code for doubt in record.doubts]) == (None, ["shared-state"])
+
+
 def test_a_waiver_declares_that_the_object_outlives_a_kill():
     assert decide(declare(partial(serve, items={}), waive=["shared-state"])).failure is None
 
@@ -215,7 +240,7 @@ def test_a_counter_passes_and_each_run_begins_without_the_counts_of_the_last():
     scenario = declare_durable(count)
     for _ in range(2):
         record = decide(scenario)
-        assert (record.failure, record.statistics.shared_state, record.schedule.own_memory) == (None, (), False)
+        assert (record.failure, record.doubts, record.schedule.own_memory) == (None, (), False)
         assert counts == {0: 1}
 
 
@@ -223,7 +248,7 @@ def test_a_replay_that_differs_and_holds_passes():
     ids = itertools.count()
     schedule = ADD_AND_KILL.replace(actions=(*ADD_AND_KILL.actions, Call(2.0, "c1", "add", {"item": 2})))
     record = decide(declare_durable(ids.__next__), schedule)
-    assert (record.failure, record.statistics.shared_state) == (None, ())
+    assert (record.failure, record.doubts) == (None, ())
     assert [call.result for call in record.history.operations if call.function == "add"] == [0, 0]
 
 
@@ -291,14 +316,16 @@ def declare_iterating(backlog, fill):
 def test_a_host_may_wait_while_it_iterates_over_a_deque():
     backlog = deque()
     record = decide(declare_iterating(backlog, backlog.extend), RESTART)
-    assert (record.failure, record.statistics.shared_state) == (None, ())
+    assert (record.failure, record.doubts) == (None, ())
 
 
 def test_a_loop_that_the_swapping_interrupts_is_a_doubt_and_no_failure():
     backlog = OrderedDict()
     record = decide(declare_iterating(backlog, backlog.update), RESTART)
     assert record.failure is None
-    assert record.statistics.own_shared_state == ("test_own_memory.main.<backlog>",)
+    [doubt] = record.doubts
+    assert (doubt.code, doubt.severity) == ("shared-state", "unknown")
+    assert "<backlog>" in doubt.message
 
 
 # -- undoing ------------------------------------------------------------------------------------------
@@ -359,7 +386,10 @@ def test_a_cache_gets_its_earlier_entries_back(decorate):
 
 def test_the_object_of_a_framework_is_not_undone_and_stays_a_doubt(write):
     parts = "".join(f"class Part{number}: pass\n" for number in range(20))
-    write("site-packages/framework.py", f"{parts}class App:\n def __init__(self): self.parts = [{'(), '.join(f'Part{n}' for n in range(20))}()]")
+    write(
+        "site-packages/framework.py",
+        f"{parts}class App:\n def __init__(self): self.parts = [{'(), '.join(f'Part{n}' for n in range(20))}()]",
+    )
     write("system.py", "import framework\nAPP = framework.App()\nasync def main(host):\n  APP.parts.append(1)\n  await host.receive()")
     record = decide(type("Web", (Scenario,), {"hosts": {"a": importlib.import_module("system").main}}), Schedule("Web", 0))
     assert record.statistics.own_shared_state == ("system.APP.parts",)

@@ -81,7 +81,8 @@ def test_annotations_are_not_the_users_methods():
 def find_shared_state(write, header, statement):
     write("system.py", f"{header}\nasync def main(host):\n  {statement}\n  await host.receive()")
     scenario = type("System", (Scenario,), {"hosts": {"a": importlib.import_module("system").main}, "__module__": "system"})
-    return Session(scenario).finish().statistics.shared_state
+    statistics = Session(scenario).finish().statistics
+    return (*statistics.changed_memory, *statistics.shared_state)
 
 
 def test_the_calls_that_the_compiler_adds_get_no_number():
@@ -156,7 +157,7 @@ def test_a_package_that_lazily_imports_a_stateful_one_is_reloaded_too(write, sou
     [
         ("lazy from store import LIMIT", "print(LIMIT)", ()),
         ("lazy from store import LIMIT", "global LIMIT; LIMIT += 1", ("system.LIMIT",)),
-        ("lazy from store import items", "items.append(1)", ("store.items",)),
+        ("lazy from store import items", "items.append(1)", ("system.items",)),
         ("lazy import store", "store.items.append(1)", ("store.items",)),
         ("lazy import missing", "pass", ()),
     ],

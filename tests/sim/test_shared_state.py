@@ -233,9 +233,8 @@ def test_a_failure_that_a_global_causes_is_blamed_on_it(write, runtime):
     start = "SEEN, LOCKS = [], set()\ndef start(host):\n  SEEN.append(1)\n  assert host.name not in LOCKS\n  LOCKS.add(host.name)\n"
     scenario = load(write, start + PROGRAMS[runtime] + SYSTEM)
     record = run(RESTART, scenario)
-    assert record.statistics.shared_state == ("system.SEEN", "system.LOCKS")
+    assert record.statistics.changed_memory == ("system.SEEN", "system.LOCKS")
     assert explain_shared_state(record, scenario) == SharedStateCause(("system.LOCKS",))
-    assert {"a", "b"} == sys.modules["system"].LOCKS
 
 
 def test_a_real_bug_is_not_blamed_on_shared_state(write):
@@ -254,21 +253,23 @@ def test_a_cached_fact_about_another_host_is_blamed(write):
     assert [name.rpartition(".")[2] for name in cause.names] == ["use"]
 
 
-@pytest.mark.parametrize(("store", "names"), [("ITEMS", ["system.ITEMS"]), ("{}", [])])
-def test_the_summary_names_a_global_that_survives_kills(write, store, names):
-    scenario = load(write, f"ITEMS = {{}}\ndef start(host):\n  {store}[host.name] = 1\n" + PROGRAMS["trio"] + SYSTEM)
+@pytest.mark.parametrize(("store", "names"), [("vendor.ITEMS", ["vendor.ITEMS"]), ("ITEMS", []), ("{}", [])])
+def test_the_summary_names_only_a_global_that_runs_do_not_undo(write, store, names):
+    write("site-packages/vendor.py", "ITEMS = {}")
+    scenario = load(write, f"import vendor\nITEMS = {{}}\ndef start(host):\n  {store}[host.name] = 1\n" + PROGRAMS["trio"] + SYSTEM)
     tally = Tally()
     tally.add(run(RESTART, scenario))
     assert tally.shared_state == names
-    assert ("system.ITEMS" in "".join(tally.warnings)) == bool(names)
+    assert ("ITEMS" in "".join(tally.warnings)) == bool(names)
 
 
-def test_a_change_in_a_run_without_a_record_is_named(write):
-    scenario = load(write, "NAMES = set()\ndef start(host):\n  NAMES.add(host.name)\n" + PROGRAMS["trio"] + SYSTEM)
+def test_a_change_in_a_run_without_a_record_is_undone(write):
+    scenario = load(write, "NAMES = []\ndef start(host):\n  NAMES.append(host.name)\n" + PROGRAMS["trio"] + SYSTEM)
     session = Session(scenario)
     session.advance_to(1)
     session.close()
-    assert run(RESTART, scenario).statistics.shared_state == ("system.NAMES",)
+    run(RESTART, scenario)
+    assert sys.modules["system"].NAMES == ["a", "b", "a"]
 
 
 def test_a_change_between_runs_is_not_named(write):

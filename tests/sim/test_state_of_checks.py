@@ -58,7 +58,7 @@ def find_names(write):
             state.holds()
             record = session.finish()
         assert record.failure is None
-        return record.statistics.shared_state
+        return (*record.statistics.changed_memory, *record.statistics.shared_state)
 
     return find
 
@@ -69,7 +69,8 @@ def test_the_state_of_a_check_is_left_out_and_that_of_a_host_is_named(find_names
 
 
 def test_the_users_own_state_stays_named_when_a_later_run_changes_a_package(find_names):
-    assert find_names(host="SEEN.append(1) if not SEEN else vendor.add()") == ("system.SEEN", "vendor.items")
+    host = "globals()['SEEN'].append(1) if not globals()['SEEN'] else vendor.add()"  # runs cannot undo this change
+    assert find_names(host=host) == ("system.SEEN", "vendor.items")
     record = Session(importlib.import_module("system").System, reload=()).finish()
     assert record.statistics.own_shared_state == ("system.SEEN",)
 

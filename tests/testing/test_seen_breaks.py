@@ -3,6 +3,7 @@
 import re
 import shutil
 import sys
+import weakref
 from contextlib import suppress
 
 import pytest
@@ -251,7 +252,7 @@ def test_a_host_may_stop_after_a_rollback_only_if_the_scenario_says_so(tolerated
     assert [(doubt.code, doubt.severity) for doubt in record.doubts] == [(code, "unknown") for code in codes]
 
 
-def test_a_global_of_the_users_own_module_fails(pytester):
+def test_a_global_that_runs_cannot_undo_fails(pytester):
     pytester.makepyfile(
         test_store="""
         from killpoint import Scenario, machine, operation
@@ -260,7 +261,7 @@ def test_a_global_of_the_users_own_module_fails(pytester):
 
         async def serve(host):
             while True:
-                ITEMS.append(1)
+                globals()["ITEMS"].append(1)
                 (await host.receive()).reply(None)
 
         class Store(Scenario):
@@ -357,20 +358,21 @@ def test_a_machine_inherits_settings_as_those_of_hypothesis_do():
     assert inherits(ClusterMachine, scenario=declare(works)) == inherits(RuleBasedStateMachine)
 
 
+def keep_in_closure():
+    stored = weakref.WeakValueDictionary()  # runs do not undo its changes
+
+    async def answer(_host, request):
+        stored[request] = answer
+        return "ok"
+
+    return answer
+
+
 def test_a_store_in_a_finished_factory_fails_and_the_notes_of_the_running_test_do_not():
-    def keep_in_closure():
-        stored = []
-
-        async def answer(_host, request):
-            stored.append(request)
-            return "ok"
-
-        return answer
-
-    noted = []
+    noted = weakref.WeakValueDictionary()
 
     async def note(_host, request):
-        noted.append(request)
+        noted[request] = note
         return "ok"
 
     with pytest.raises(AssertionError, match=r"shared-state.*<stored>"), Cluster(declare(keep_in_closure())) as cluster:
@@ -382,15 +384,6 @@ def test_a_store_in_a_finished_factory_fails_and_the_notes_of_the_running_test_d
 
 def test_a_variable_of_the_running_test_excuses_no_other_variable_of_its_name():
     stored = []
-
-    def keep_in_closure():
-        stored = []
-
-        async def answer(_host, request):
-            stored.append(request)
-            return "ok"
-
-        return answer
 
     def count_notes():
         return len(stored)

@@ -12,7 +12,7 @@ from ...properties.verdict import Status
 from ...report.campaigns.crashes import DiskStateCoverage
 from ...sim.engines.watchdog import watchdog
 from ...sim.schedule import Schedule
-from ...sim.session import run
+from ...sim.session import check_own_memory, run
 from ..catalog import find_scenario
 from ..crash_points.points import KINDS, Crash, CrashOutcome
 from ..crashes.sweep import BoundaryCount, CrashSweep, make_crash_outcome, sample_crashes, schedule_with
@@ -101,6 +101,6 @@ def run_sweep(asked: SweepRequest, parent: Connection) -> None:
 def rerun(workload: Schedule, number: int, crashes: Sequence[Crash], calls: int, parent: Connection) -> None:
     """Run a workload with these crashes as `killpoint replay` would, and send `CrashFinished`."""
     scenario = find_scenario(workload.scenario)
-    record = run(schedule_with(workload, crashes, calls), scenario)
+    record = check_own_memory(run(schedule_with(workload, crashes, calls), scenario), scenario)
     replay_file = "" if record.failure is None else encode_run(record, scenario, note_inputs(record, scenario))
     parent.send(CrashFinished((make_crash_outcome(number, crashes, calls, record),), replay_file))

@@ -30,7 +30,7 @@ from ...sim.engines.watchdog import watchdog
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Schedule
-from ...sim.session import Session
+from ...sim.session import Session, check_own_memory
 from ...sim.trials.learning import prepare_hosts
 from ..crash_points.chooser import CrashChooser
 from ..crash_points.points import KINDS, Crash, CrashOutcome, Point, crash_action
@@ -408,7 +408,11 @@ def _crashable_hosts(trunk: BaselineRun) -> frozenset[str]:
 def _conclude(number: int, trunk: BaselineRun) -> CrashOutcome:
     """Finish a run that has crashed, and return its outcome."""
     try:
-        outcome = make_crash_outcome(number, trunk.crashes, trunk.calls, trunk.conclude())
+        record = trunk.conclude()
+        if record.statistics.changed_memory:
+            trunk.close()  # a replay undoes only the changes of a closed run
+            record = check_own_memory(record, trunk._declared_scenario)
+        outcome = make_crash_outcome(number, trunk.crashes, trunk.calls, record)
         return outcome if trunk.patient else msgspec.structs.replace(outcome, digest="")
     except Exception as error:  # noqa: BLE001  # of a property; the caller runs it again, and reports the error
         return CrashOutcome(number, tuple(trunk.crashes), trunk.calls, error=describe_user_error(error))

@@ -54,6 +54,11 @@ def test_cache():
 @pytest.mark.killpoint(examples=3)
 def test_state():
     SEEN.append(double(3))
+    assert SEEN == [6]
+
+@pytest.mark.killpoint(examples=3)
+def test_hidden_state():
+    globals()["SEEN"].append(1)
 """
 
 
@@ -91,12 +96,12 @@ def test_a_translated_timeout_is_unknown(pytester, handler):
     assert "unknown [not-judged]" in result.stdout.str()
 
 
-def test_a_filled_cache_only_warns_and_changed_state_fails(pytester):
+def test_only_state_that_runs_cannot_undo_fails(pytester):
     pytester.makepyfile(test_shop=CHANGING)
     result = pytester.runpytest_subprocess()
-    result.assert_outcomes(passed=1, failed=1)
+    result.assert_outcomes(passed=2, failed=1)
     assert "unknown [shared-state]: It changes `test_shop.SEEN`" in result.stdout.str()
-    assert "warning [shared-state]: test_shop.py::test_cache" in result.stdout.str()
+    assert "warning [shared-state]" not in result.stdout.str()
 
 
 DECORATOR = """
