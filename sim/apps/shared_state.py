@@ -21,6 +21,10 @@ from .entry import App, app, list_started_apps
 __all__ = ["add_machine", "is_undone", "shared_state_of", "update_scope"]
 
 _states: WeakKeyDictionary[type[Scenario], SharedState | None] = WeakKeyDictionary()
+_ledgers: WeakKeyDictionary[type[Scenario], Ledger] = WeakKeyDictionary()
+_scopes: dict[type[Scenario], Scope] = {}
+"""The scopes of the scenarios that have run last.  Each refers to its class, so a weak dictionary would never free it."""
+_MOST_SCOPES = 16
 _machines: WeakKeyDictionary[type, type[Scenario]] = WeakKeyDictionary()
 
 
@@ -34,21 +38,21 @@ def update_scope(scenario: type[Scenario]) -> Scope | None:
     roots = scenario._kp_private_hooks().list_roots()
     if not roots:
         return None
-    # The classes keep these, because the objects refer to the classes, which would keep the entries of a weak dictionary alive.
-    if "_kp_scope" not in vars(scenario):
+    scope = _scopes.pop(scenario, None)
+    if scope is None:
         # Mutants and other sizes are subclasses, and their runs change the same objects.
-        ancestor = next((base for base in reversed(scenario.__mro__[:-1]) if not is_bundled(base) and issubclass(base, Scenario)), scenario)
-        if "_kp_ledger" not in vars(ancestor):
-            type.__setattr__(ancestor, "_kp_ledger", Ledger())
-        type.__setattr__(scenario, "_kp_scope", Scope(vars(ancestor)["_kp_ledger"]))
-    scope: Scope = vars(scenario)["_kp_scope"]
+        own = [base for base in scenario.__mro__ if issubclass(base, Scenario) and not is_bundled(base)]
+        scope = Scope(_ledgers.setdefault(own[-1] if own else scenario, Ledger()))
+    _scopes[scenario] = scope
+    if len(_scopes) > _MOST_SCOPES:
+        del _scopes[next(iter(_scopes))]
     scope.update(roots, (vars(base).get(name) for base in scenario.__mro__ for name in TESTING_MEMBERS))
     return scope
 
 
 def is_undone(scenario: type[Scenario], change: Change) -> bool:
     """Return True if the runs of a scenario undo a change, and notice if they depend on it."""
-    scope: Scope | None = vars(scenario).get("_kp_scope")
+    scope = _scopes.get(scenario)
     return scope is not None and scope.image.covers(change)
 
 

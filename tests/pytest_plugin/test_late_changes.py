@@ -1,4 +1,4 @@
-"""A failure that needs the change of a thread from an earlier run is the doubt `shared-state`, and the search goes on."""
+"""A run undoes the late changes of its own test.  A failure that needs those of an earlier test is the doubt `shared-state`."""
 
 import pytest
 
@@ -31,31 +31,28 @@ def run(pytester, body):
 
 @pytest.mark.medium
 @pytest.mark.parametrize(
-    ("body", "path"),
+    "body",
     [
-        pytest.param("def test():\n assert not ALARMS\n start(lambda: ALARMS.append(1))", "test_it.ALARMS", id="next run"),
-        pytest.param(
-            "FIRED = threading.Event()\ndef test():\n assert not FIRED.is_set()\n start(FIRED.set)", "test_it.FIRED._flag", id="event"
-        ),
-        pytest.param("def test():\n assert alarms < 3\n start(count)", "test_it.alarms", id="later run"),
-        pytest.param("def test_a():\n start(count)\ndef test_b():\n assert not alarms", "test_it.alarms", id="next test"),
-        pytest.param(
-            "def test():\n ALARMS.append(0)\n assert 1 not in ALARMS\n start(lambda: ALARMS.append(1))", "test_it.ALARMS", id="shared list"
-        ),
-        pytest.param(
-            "@pytest.mark.killpoint(loop='trio')\nasync def test():\n assert not alarms\n start(count)", "test_it.alarms", id="trio"
-        ),
+        pytest.param("def test():\n assert not ALARMS\n start(lambda: ALARMS.append(1))", id="next run"),
+        pytest.param("FIRED = threading.Event()\ndef test():\n assert not FIRED.is_set()\n start(FIRED.set)", id="event"),
+        pytest.param("@pytest.mark.killpoint(loop='trio')\nasync def test():\n assert not alarms\n start(count)", id="trio"),
         pytest.param(
             "@pytest.fixture(scope='module')\ndef seen():\n return []\ndef test(seen):\n assert not seen\n start(lambda: seen.append(1))",
-            "seen",
             id="fixture",
         ),
     ],
 )
-def test_a_failure_by_a_late_change_is_a_doubt(pytester, body, path):
+def test_the_next_run_undoes_a_late_change(pytester, body):
     result = run(pytester, body)
     assert result.ret == 0
-    result.stdout.fnmatch_lines([f"*shared-state*failed only because threads that outlived earlier runs had changed `{path}`*"])
+    result.stdout.no_fnmatch_line("*shared-state*")
+
+
+@pytest.mark.medium
+def test_a_failure_by_the_late_change_of_another_test_is_a_doubt(pytester):
+    result = run(pytester, "def test_a():\n start(count)\ndef test_b():\n assert not alarms")
+    assert result.ret == 0
+    result.stdout.fnmatch_lines(["*shared-state*failed only because threads that outlived earlier runs had changed `test_it.alarms`*"])
 
 
 @pytest.mark.medium
@@ -65,13 +62,14 @@ MEMBERS = ["a"]
 def test_leaves():
     start(MEMBERS.clear)
 def test_watchdog():
-    assert not alarms
     start(count)
+def test_is_quiet():
+    assert not alarms
 def test_has_left():
     assert not MEMBERS
 """
     result = run(pytester, body)
-    result.assert_outcomes(passed=3)
+    result.assert_outcomes(passed=4)
     result.stdout.fnmatch_lines(["*outlived earlier runs had changed `test_it.alarms`.*"])
 
 
@@ -105,16 +103,16 @@ def test_a_late_change_excuses_no_other_failure_and_stays(pytester):
     result = run(
         pytester,
         """
+NUMBERS, TICKETS = iter(range(99)), iter([1])  # runs cannot rewind an iterator
+
 def test_starts():
     start(count)
 
 def test_fails_only_at_first():
-    ALARMS.append(1)
-    assert len(ALARMS) > 1
+    assert next(NUMBERS)
 
 def test_fails_by_its_own_change():
-    ALARMS.append(2)
-    assert ALARMS.count(2) == 1
+    assert next(TICKETS, None)
 
 def test_needs_the_change():
     assert alarms

@@ -65,7 +65,7 @@ def declare_durable(on_add, **members):
                 with open(f"item-{message.body}", "w"):  # noqa: ASYNC230, PTH123
                     message.reply(on_add())
             else:
-                message.reply([int(path.name[5:]) for path in Path().glob("item-*")])
+                message.reply([int(path.name[5:]) for path in Path().glob("item-*")])  # noqa: ASYNC240
 
     return declare(main, **members)
 

@@ -157,7 +157,7 @@ def test_a_package_that_lazily_imports_a_stateful_one_is_reloaded_too(write, sou
     [
         ("lazy from store import LIMIT", "print(LIMIT)", ()),
         ("lazy from store import LIMIT", "global LIMIT; LIMIT += 1", ("system.LIMIT",)),
-        ("lazy from store import items", "items.append(1)", ("system.items",)),
+        ("lazy from store import items", "items.append(1)", ("store.items",)),
         ("lazy import store", "store.items.append(1)", ("store.items",)),
         ("lazy import missing", "pass", ()),
     ],

@@ -4,8 +4,10 @@ import importlib
 
 import pytest
 
-from killpoint import Session
+from killpoint import Session, faults
 from killpoint.explore.explain.shared_state import explain_shared_state
+from killpoint.sim.schedule import UNLIMITED, Inject, Schedule
+from killpoint.sim.session import run
 
 pytestmark = pytest.mark.medium
 
@@ -83,15 +85,14 @@ def test_state_that_a_host_uses_too_is_named(find_names, use):
 @pytest.mark.parametrize(
     ("header", "host"),
     [
-        ("", "len(SEEN)"),
-        ("ALIAS = {'all': SEEN}", "ALIAS['all'].append(1)"),
+        ("ALIAS = {'all': SEEN}", "ALIAS['all'].append(len(SEEN))"),
         ("", "Box().add()"),
         ("", "globals()['SEEN'].append(1)"),
         ("", "from system import Box as B; B().add()"),
         ("vendor.hooks.append(Box().add)", "vendor.hooks[0]()"),
     ],
 )
-def test_state_that_a_host_reads_or_reaches_indirectly_is_named(find_names, header, host):
+def test_state_that_a_host_reaches_indirectly_is_named(find_names, header, host):
     assert find_names(header=header, host=host, check="SEEN.append(object())") == ("system.SEEN",)
 
 
@@ -105,9 +106,15 @@ def test_the_functions_that_networkx_compiles_are_left_out(find_names):
 
 
 def test_the_check_for_shared_state_keeps_the_functions_that_networkx_has_compiled(find_names):
-    find_names(header="import networkx as nx", host="count(); assert COUNT < 3", check="nx.is_aperiodic(nx.cycle_graph(3, nx.DiGraph))")
+    find_names(
+        header="import networkx as nx",
+        host="count(); assert COUNT < 2 or not OTHER",
+        check="nx.is_aperiodic(nx.cycle_graph(3, nx.DiGraph))",
+    )
     system = importlib.import_module("system").System
-    assert explain_shared_state(Session(system, reload=()).finish(), system).names == ("system.COUNT",)
+    importlib.import_module("system").OTHER.append(1)
+    restart = Schedule("System", 0, (Inject(0.5, faults.Kill("a", duration=0.1)),), budget=UNLIMITED)
+    assert explain_shared_state(run(restart, system), system).names == ("system.COUNT",)
 
 
 def test_a_signature_that_a_package_computes_on_first_use_is_left_out(find_names, write):
@@ -126,4 +133,4 @@ PATH, LOG, show = Path("a/b"), Log("log"), functools.singledispatch(lambda value
 show.register(collections.abc.Mapping, len)
 """
     host = "Mode.A | Mode.B, ~Mode.A, hash(PATH), LOG.debug(''), collections.abc.Mapping.register(Box), show(1); Mode.A.owner = 1"
-    assert find_names(header=header, host=host) == ("system.Mode.A.owner",)
+    assert find_names(header=header, host=f"exec({host!r})") == ("system.Mode.A.owner",)  # runs cannot undo what `exec` changes

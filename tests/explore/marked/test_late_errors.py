@@ -115,11 +115,13 @@ def counting(function):
         function()
     return wrapper
 
+PARTS = [type(f"Part{number}", (), {}) for number in range(20)]  # runs do not undo the changes of such a complex object
+
 class Counting:
     def __init__(self, function):
         functools.update_wrapper(self, function, updated=())
         self.function = function
-        self.calls = []
+        self.calls, self.parts = [], [part() for part in PARTS]
 
     def __call__(self):
         self.calls.append(1)
@@ -127,22 +129,23 @@ class Counting:
 
 class Application:
     def __init__(self):
-        self.calls = []
+        self.calls, self.parts = [], [part() for part in PARTS]
 
     def __call__(self):
         self.calls.append(1)
 """
 
 WRAPPED = """
+import weakref
 import pytest
 from counted import Application, Counting, counting
 
 class Tickets:
     def __init__(self):
-        self.sold = []
+        self.sold = weakref.WeakValueDictionary()
 
     def __call__(self):
-        self.sold.append(1)
+        self.sold[len(self.sold)] = self
 
 callee = {callee}
 
