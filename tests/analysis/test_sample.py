@@ -97,7 +97,7 @@ def test_a_nemesis_can_be_chosen_and_each_run_names_its_own(sampled: Sample) -> 
 
 @pytest.mark.medium
 def test_a_run_that_does_not_repeat_gives_a_warning() -> None:
-    answers = count()
+    answers = iter(range(1000))  # runs cannot rewind it
 
     class Leaky(Volatile):
         properties: ClassVar = []

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from array import array
 from typing import ClassVar
 
 import pytest
@@ -16,11 +17,11 @@ from killpoint.sim.session import run
 
 
 def make_scenario(starts, *, crashes=False):
-    """Return a new class, which has no cached calibration.  Each run appends to `starts`."""
+    """Return a new class, which has no cached calibration.  Each run appends to the array `starts`, which no run undoes."""
 
     async def server(host):
         if host.incarnation == 1:
-            starts.append(host.name)
+            starts.append(1)
         while True:
             message = await host.receive()
             assert not crashes
@@ -43,7 +44,7 @@ def make_scenario(starts, *, crashes=False):
 
 @pytest.mark.parametrize("seed", [0, 1])
 def test_the_first_result_costs_one_run(seed):
-    starts = []
+    starts = array("b")
     search(make_scenario(starts), seed=seed, examples=1)
     assert len(starts) == 1
 
@@ -51,7 +52,7 @@ def test_the_first_result_costs_one_run(seed):
 @pytest.mark.medium
 @pytest.mark.usefixtures("without_director")
 def test_a_campaign_does_not_repeat_the_calibration_runs_that_it_has_checked():
-    starts = []
+    starts = array("b")
     search(make_scenario(starts), seed=0, examples=RUNS + 2)
     assert len(starts) == RUNS + 2
 

@@ -1,6 +1,7 @@
 """A `ClusterMachine` divides its work between the schedules of `explore` and the runs that Hypothesis draws."""
 # ruff: noqa: RUF012
 
+from array import array
 from collections import Counter
 from contextlib import suppress
 
@@ -199,13 +200,13 @@ def test_a_schedule_that_assume_rejects_gives_way_to_another_run(records):
 
 def make_resetting(*, has_bug):
     """Return a machine whose `__init__` empties a store outside the hosts."""
-    store = set()
+    store = array("q")  # runs do not undo the changes of an array
 
     async def serve(host):
         while True:
             message = await host.receive()
             assert message.body not in store, "an earlier run has left this key"
-            store.add(message.body)
+            store.append(message.body)
             if has_bug and len(store) == 2:
                 raise RuntimeError("the second key")
             message.reply(None)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gc
+from array import array
 from functools import cache
 from typing import ClassVar
 
@@ -152,13 +153,13 @@ def test_a_kill_that_loses_a_write_shrinks_to_write_kill_read() -> None:
 
 @pytest.mark.slow
 def test_shrinking_a_host_that_hangs_hangs_twice_at_most(monkeypatch: pytest.MonkeyPatch) -> None:
-    hangs = []
+    hangs = array("b")  # runs do not undo the changes of an array
 
     async def computes_once_told(host: Host) -> None:
         while True:
             message = await host.receive()
             if message.body[:2] == ("write", 5):
-                hangs.append(message.body)
+                hangs.append(1)
                 while message.body:
                     pass
             message.reply(None)

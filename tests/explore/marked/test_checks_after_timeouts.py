@@ -5,6 +5,7 @@ import logging
 import shlex
 import subprocess
 import sys
+from array import array
 from contextlib import contextmanager, nullcontext, suppress
 from pathlib import Path
 from unittest.mock import Mock
@@ -378,13 +379,13 @@ def test_an_unclear_error_is_reported_as_not_judged(test):
 @pytest.mark.medium
 @pytest.mark.parametrize(("log", "is_unclear"), [(logging.getLogger("pool"), False), (logging, False), (Mock(), True)])
 def test_logging_before_the_translation_of_a_timeout_hides_no_check(log, is_unclear):
-    timeouts = []
+    timeouts = array("b")  # runs do not undo the changes of an array
 
     async def translate(pool):
         try:
             await pool.use_briefly()
         except TimeoutError as error:
-            timeouts[:] = [True]
+            timeouts.append(1)
             log.warning("%s users are slow", pool.busy)
             raise SlowError from error
 

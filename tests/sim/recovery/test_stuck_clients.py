@@ -1,5 +1,7 @@
 """Clients under test must recover and fail over by themselves, and an interrupted request must not stay stuck in silence."""
 
+from array import array
+
 import pytest
 import trio
 
@@ -133,7 +135,7 @@ def test_a_client_that_a_probe_crashes_has_its_own_headline(error, words):
 
 
 def test_the_stack_of_a_client_costs_no_call(monkeypatch):
-    times = []
+    times = array("d")  # runs do not undo the changes of an array
 
     class Stuck(Scenario):
         hosts = dict.fromkeys(["db"], report_incarnation)
@@ -148,7 +150,7 @@ def test_the_stack_of_a_client_costs_no_call(monkeypatch):
 
     schedule = Schedule("any", 0, (Call(0.1, "c1", "query"), KILL), budget="unlimited")
     assert run(schedule, Stuck).failure.evidence.frames
-    with_stacks = times.copy()
+    with_stacks = times[:]
     monkeypatch.setattr(Case, "keep_late_stacks", lambda *_: None)
     assert not run(schedule, Stuck).failure.evidence.frames
     assert times == with_stacks * 2
