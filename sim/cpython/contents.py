@@ -41,6 +41,8 @@ def create_spare_deque() -> deque[Any]:
 
 def exchange_deques(one: deque[Any], other: deque[Any]) -> None:
     """Exchange the elements of two deques.  An iterator continues after a second exchange, which it would not after a refill."""
+    first: Any
+    second: Any
     first, second = (_DequeBody.from_address(locate_fields(each)) for each in (one, other))
     first[:], second[:] = second[:], first[:]
 
@@ -87,7 +89,7 @@ def _split_key(key: Any, *, is_typed: bool) -> tuple[tuple[Any, ...], dict[str, 
 
 @functools.cache
 def _find_marker() -> object:
-    sample = functools.lru_cache(1)(dict)
+    sample: Any = functools.lru_cache(1)(dict)
     sample(name=None)
     [(key, _)] = read_cache(sample)
     return key[0]

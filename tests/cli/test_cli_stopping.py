@@ -61,11 +61,10 @@ def retrying(host):
 class Retrying(Ticking):
     hosts = {"a": retrying}
 
-RUNS = []
+RUNS = iter(range(10**9))  # runs cannot rewind it
 
 async def slow_after_the_first_run(host):
-    RUNS.append(None)
-    await (fails_with_a_call if len(RUNS) == 1 else ticking)(host)
+    await (fails_with_a_call if next(RUNS) == 0 else ticking)(host)
 
 class SlowToShrink(Ticking):
     hosts = {"a": slow_after_the_first_run}

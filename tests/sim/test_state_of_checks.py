@@ -71,10 +71,10 @@ def test_the_state_of_a_check_is_left_out_and_that_of_a_host_is_named(find_names
 
 
 def test_the_users_own_state_stays_named_when_a_later_run_changes_a_package(find_names):
-    host = "globals()['SEEN'].append(1) if not globals()['SEEN'] else vendor.add()"  # runs cannot undo this change
-    assert find_names(host=host) == ("system.SEEN", "vendor.items")
+    header = "import weakref\nWEAK = weakref.WeakValueDictionary()"  # runs do not undo its changes
+    assert find_names(header=header, host="vendor.add() if WEAK else WEAK.update(a=count)") == ("system.WEAK.data", "vendor.items")
     record = Session(importlib.import_module("system").System, reload=()).finish()
-    assert record.statistics.own_shared_state == ("system.SEEN",)
+    assert record.statistics.own_shared_state == ("system.WEAK.data",)
 
 
 @pytest.mark.parametrize("use", USES)

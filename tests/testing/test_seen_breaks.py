@@ -255,13 +255,14 @@ def test_a_host_may_stop_after_a_rollback_only_if_the_scenario_says_so(tolerated
 def test_a_global_that_runs_cannot_undo_fails(pytester):
     pytester.makepyfile(
         test_store="""
+        import weakref
         from killpoint import Scenario, machine, operation
 
-        ITEMS = []
+        ITEMS = weakref.WeakValueDictionary()
 
         async def serve(host):
             while True:
-                globals()["ITEMS"].append(1)
+                ITEMS["server"] = serve
                 (await host.receive()).reply(None)
 
         class Store(Scenario):

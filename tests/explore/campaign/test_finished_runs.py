@@ -1,11 +1,11 @@
 """Every entry point finishes and counts a run in the same way, and names the step that it omits."""
 
 import json
-from array import array
 from contextlib import suppress
 from pathlib import Path
 from typing import ClassVar
 from unittest import SkipTest
+from weakref import WeakValueDictionary
 
 import pytest
 import trio
@@ -114,13 +114,13 @@ def test_a_machine_that_forbids_the_rerun_says_so(kind, reason):
 
 
 def test_a_rerun_does_not_fail_for_lack_of_the_state_that_a_machine_resets():
-    taken = array("b")  # runs do not undo the changes of an array
+    taken = WeakValueDictionary()  # runs do not undo its changes
 
     async def count(host):
         while True:
             message = await host.receive()
-            taken.append(1)
-            assert len(taken) <= 7, "the array was not reset"
+            taken[len(taken)] = count
+            assert len(taken) <= 7, "the table was not reset"
             message.reply(None)
 
     class Resetting(machine(type("Counts", (Tires,), {"hosts": {"db": count}}))):

@@ -379,18 +379,18 @@ def test_an_unclear_error_is_reported_as_not_judged(test):
 @pytest.mark.medium
 @pytest.mark.parametrize(("log", "is_unclear"), [(logging.getLogger("pool"), False), (logging, False), (Mock(), True)])
 def test_logging_before_the_translation_of_a_timeout_hides_no_check(log, is_unclear):
-    timeouts = array("b")  # runs do not undo the changes of an array
+    timeouts = array("b", [0])  # runs do not undo the changes of an array
 
     async def translate(pool):
         try:
             await pool.use_briefly()
         except TimeoutError as error:
-            timeouts.append(1)
+            timeouts[0] = 1
             log.warning("%s users are slow", pool.busy)
             raise SlowError from error
 
     failed, gaps = search(mark_with_a_pool(translate), 40)
-    assert timeouts
+    assert timeouts[0]
     assert failed is None
     assert bool(gaps.list_unjudged()) is is_unclear
 
