@@ -22,8 +22,8 @@ __all__ = ["add_machine", "is_undone", "shared_state_of", "update_scope"]
 
 _states: WeakKeyDictionary[type[Scenario], SharedState | None] = WeakKeyDictionary()
 _ledgers: WeakKeyDictionary[type[Scenario], Ledger] = WeakKeyDictionary()
-_scopes: dict[type[Scenario], Scope] = {}
-"""The scopes of the scenarios that have run last.  Each refers to its class, so a weak dictionary would never free it."""
+_scopes: WeakKeyDictionary[type[Scenario], Scope] = WeakKeyDictionary()
+"""The scopes of the scenarios that have run last.  One that refers to its class would otherwise never be freed."""
 _MOST_SCOPES = 16
 _machines: WeakKeyDictionary[type, type[Scenario]] = WeakKeyDictionary()
 
