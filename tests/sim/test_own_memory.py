@@ -1,7 +1,9 @@
 """A run undoes the changes of the run before it, and a pass that has changed older objects is checked with separate memory."""
 
+import gc
 import importlib
 import itertools
+import weakref
 from collections import Counter, OrderedDict, deque
 from functools import cache, lru_cache, partial
 from pathlib import Path
@@ -13,7 +15,7 @@ from hypothesis import settings
 from hypothesis.stateful import invariant, rule, run_state_machine_as_test
 from sortedcontainers import SortedDict
 
-from killpoint import Cluster, ClusterMachine, PropertyFailedError, Scenario, faults, operation, unique
+from killpoint import Cluster, ClusterMachine, PropertyFailedError, Scenario, app, faults, operation, unique
 from killpoint.explore.campaign.loop import search
 from killpoint.explore.crashes.sweep import CrashSweep
 from killpoint.explore.crashes.workload import workload
@@ -393,6 +395,25 @@ def test_the_object_of_a_framework_is_not_undone_and_stays_a_doubt(write):
     write("system.py", "import framework\nAPP = framework.App()\nasync def main(host):\n  APP.parts.append(1)\n  await host.receive()")
     record = decide(type("Web", (Scenario,), {"hosts": {"a": importlib.import_module("system").main}}), Schedule("Web", 0))
     assert record.statistics.own_shared_state == ("system.APP.parts",)
+
+
+def test_the_modules_of_an_app_need_no_replay(write):
+    write("service.py", "import time\nITEMS = []\ndef main():\n  ITEMS.append(1)\n  time.sleep(99)")
+
+    def peek(_self):
+        return Server.ITEMS  # the name must not lead into the app's module
+
+    scenario = type("Service", (Scenario,), {"hosts": {"a": app("service:main")}, "peek": peek})
+    assert run(RESTART, scenario).statistics.changed_memory == ()
+
+
+def test_a_scenario_is_freed_after_its_runs():
+    scenario = declare(Server())
+    decide(scenario)
+    reference = weakref.ref(scenario)
+    del scenario
+    gc.collect()
+    assert reference() is None
 
 
 def test_a_run_that_changes_nothing_is_not_repeated():
