@@ -31,11 +31,12 @@ from ...report.failures.fitting import wrap_lines
 from ...report.formatting import clean, format_count
 from ...report.run_secrets import note_run_secrets
 from ...report.text import conditions_text, unusual_conditions_text
-from ...sim.record import Record
+from ...sim.record import Record, is_stall
 from ...sim.scenario import Scenario
 from ...sim.scenario.hash_seed import OWN_SEED
 from ..campaign.abandon import SPARE, RunAbandoned, abandon_after
 from ..campaign.check_timeout import seconds_in
+from ..campaign.suspicions import LAST_TURN
 from ..determinism.compare import find_divergence
 from ..determinism.confirm import Confirmation, confirm_meanwhile, needs_this_process
 from ..determinism.report import summarize_divergence
@@ -192,14 +193,19 @@ class _UnshrunkFile:
 
 
 class _ShrinkingClock:
-    """Ends shrinking in time for the explanation, and for the full run that a result of glances needs."""
+    """Ends shrinking in time for the explanation, and for the full run that a result of glances needs.
+
+    Attributes:
+        proves_later: Whether that run may come after the limit.  The proof of a stall can take half of the default one.
+    """
 
     def __init__(self, shrinker: Shrinker, limit: TimeLimit) -> None:
         self._shrinker = shrinker
-        self._first = shrinker.best
+        self._first = self._kept = shrinker.best
+        self.proves_later = is_stall(shrinker.best) and not _is_limit_given()
         self._limit = limit
         self._due = self.seconds = limit.seconds * (1 - _EXPLAINING_SHARE)
-        self._asked_at = self._longest_run = 0.0
+        self._asked_at = self._longest_run = self._kept_run = 0.0
         self._needs_trials = crashes.has_crashed_disk(shrinker.best)
 
     @property
@@ -209,25 +215,25 @@ class _ShrinkingClock:
         Slow runs need more than the usual share.  The trials that find a cause on the disk get their time on top, because the report needs
         them more than the shrinker's last passes.
         """
-        seconds = max(_EXPLAINING_RUNS * self._longest_run, self._limit.seconds * _EXPLAINING_SHARE)
+        seconds = max(_EXPLAINING_RUNS * self._kept_run, self._limit.seconds * _EXPLAINING_SHARE)
         if self._needs_trials:
-            seconds += min(trials.RUNS * self._longest_run, crashes.LIMIT)
+            seconds += min(trials.RUNS * self._kept_run, crashes.LIMIT)
         return min(seconds, self._limit.seconds / 2)
 
     def is_late(self) -> bool:
         """Return True if no further candidate may start.  The time between two calls counts as one run."""
         now = self._limit.spent
         self._longest_run = max(self._longest_run, now - self._asked_at)
+        if self._shrinker.record is not self._kept:  # the explanation repeats only the smallest run
+            self._kept, self._kept_run = self._shrinker.record, now - self._asked_at
+        elif self._kept is self._first:
+            self._kept_run = self._longest_run
         self._asked_at = now
-        if self._shrinker.is_unconfirmed and now + self._estimate_full_run() >= self._due:
+        if self._shrinker.is_unconfirmed and not self.proves_later and now + self._estimate_full_run() >= self._due:
             self._due = now
         if now + self.reserved >= self._limit.seconds:
             self._due = min(self._due, now)
         return now >= self._due
-
-    def is_short_of_time(self) -> bool:
-        """Return True once a third of the time has passed.  A stall must then be proved, and its long runs need the rest."""
-        return self._due - self._limit.spent < self.seconds * 2 / 3
 
     def _estimate_full_run(self) -> float:
         """Return the seconds to keep for one more glance and a full run, with a margin."""
@@ -313,11 +319,10 @@ def shrink_and_save(
     limit = start_shrink_limit(scenario)  # after the save, so that a mistyped variable cannot lose the failure
     clock = _ShrinkingClock(shrinker, limit)
     shrinker.late = clock.is_late
-    shrinker.is_short_of_time = clock.is_short_of_time
     shrinker.better = draft.improve
     if limit.seconds:
         begin("shrinking")
-    with abandon_after(limit.start_another(clock.seconds), SPARE):
+    with abandon_after(limit.start_another(clock.seconds), LAST_TURN if clock.proves_later else SPARE):
         shrunk = shrinker.shrink()
     begin("saving the failure")
     seconds, spent, cap_note = limit.wall_seconds, limit.spent, limit.describe_cap()
