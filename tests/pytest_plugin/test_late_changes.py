@@ -119,4 +119,5 @@ def test_needs_the_change():
 """,
     )
     result.assert_outcomes(passed=2, failed=2)
-    result.stdout.fnmatch_lines(["FAILED *test_fails_only_at_first*", "FAILED *test_fails_by_its_own_change*"])
+    failed = [line.split()[1] for line in result.outlines if line.startswith("FAILED ")]
+    assert failed == ["test_it.py::test_fails_only_at_first", "test_it.py::test_fails_by_its_own_change"]
