@@ -5,6 +5,7 @@ import logging
 import shlex
 import subprocess
 import sys
+from array import array
 from contextlib import contextmanager, nullcontext, suppress
 from pathlib import Path
 from unittest.mock import Mock
@@ -397,18 +398,18 @@ def test_an_unclear_error_fails_a_test_only_if_no_other_run_was_judged():
 @pytest.mark.medium
 @pytest.mark.parametrize(("log", "is_unclear"), [(logging.getLogger("pool"), False), (logging, False), (Mock(), True)])
 def test_logging_before_the_translation_of_a_timeout_hides_no_check(log, is_unclear):
-    timeouts = []
+    timeouts = array("b", [0])  # runs do not undo the changes of an array
 
     async def translate(pool):
         try:
             await pool.use_briefly()
         except TimeoutError as error:
-            timeouts[:] = [True]
+            timeouts[0] = 1
             log.warning("%s users are slow", pool.busy)
             raise SlowError from error
 
     failed, gaps = search(mark_with_a_pool(translate), 40)
-    assert timeouts
+    assert timeouts[0]
     assert failed is None
     assert bool(gaps.list_unjudged()) is is_unclear
 
