@@ -18,7 +18,7 @@ from killpoint.cli import main
 from killpoint.explore.campaign.remote import Campaign, LoadedCode
 from killpoint.explore.campaign.results import Results
 from killpoint.explore.campaign.tasks import Finished
-from killpoint.explore.generate import calibrate
+from killpoint.explore.generate import calibrate, generate
 from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.report.campaigns.stats import Tally
 from killpoint.sim.base.doubts import Doubt, Severity
@@ -128,6 +128,7 @@ def test_a_rerun_does_not_fail_for_lack_of_the_state_that_a_machine_resets():
             super().__init__()
             taken.clear()
 
+    generate(Resetting.scenario, 0, 1000)  # measures the scenario, which would otherwise follow a reset
     assert any("state that the machine sets up" in doubt["message"] for doubt in run_test(Resetting))
 
 
