@@ -51,6 +51,9 @@ def _message_only(call: pytest.CallInfo[None]) -> TerminalRepr:
     """Return an exception's message as its report.  The short summary gets the first line, since pytest does not cut it in CI."""
     assert call.excinfo is not None
     shown = call.excinfo.getrepr(style="value", chain=False)
+    for note in getattr(call.excinfo.value, "__notes__", ()):
+        if note.startswith("Raised at "):
+            shown.addsection("killpoint", note)
     if shown.reprcrash is not None:
         shown.reprcrash.message = str(call.excinfo.value).partition("\n")[0]
     return shown

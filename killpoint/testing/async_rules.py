@@ -80,7 +80,7 @@ class AsyncRules:
             forgotten = [name for name, call in self._calls if _close_unstarted(call)]
             self._calls.clear()
             _close_unstarted(coroutine)
-        if forgotten:
+        if forgotten and task.error is None:
             raise ScenarioError(f"{task.name} never awaited its call of {forgotten[0]}: write `await self.cluster.call(...)`")
         if self._machine.asked_at >= began:
             self._count_request(task.name, self._machine.heard_at >= began)

@@ -47,10 +47,10 @@ class ThreadObserver:
         """Note that a `ThreadEngine` is about to run a thread, or that an asyncio loop starts a turn in a marked test."""
 
     def on_step(self, time: float, tasks: Collection[object]) -> None:
-        """Note that an event loop is about to run the tasks with these names."""
+        """Note that an event loop is about to run the tasks with these numbers."""
 
     def on_job(self, chance: DelayNoise, task: object, *, has_run: bool) -> None:
-        """Note that a job of the task with this name could be delayed, before or after its function runs."""
+        """Note that a job of the task with this number could be delayed, before or after its function runs."""
 
     def on_cancellable(self, chance: DelayNoise) -> None:
         """Note that a block could be cancelled."""

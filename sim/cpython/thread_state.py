@@ -34,7 +34,7 @@ _MOST_WORDS = 256
 """The limit of the search for the lazy imports, which are at the end of the state."""
 
 
-def state_words(count: int = _WORDS) -> Any:
+def state_words(count: int) -> Any:
     """Return a writable view of the start of the calling OS thread's state."""
     return memoryview((ctypes.c_uint64 * count).from_address(_state())).cast("B").cast("Q")
 
@@ -48,7 +48,7 @@ def find_slots() -> tuple[int, ...]:
 
     def probe() -> None:
         sys.settrace(None)  # a tracer may use `threading.local` itself
-        words = state_words()
+        words = state_words(_WORDS)
         hooks = (lambda _: None), (lambda _: None)
         sys.set_asyncgen_hooks(*hooks)
         known = _state_dict(), *map(id, hooks)

@@ -194,7 +194,7 @@ class DelaySource:
         return self.choose_job_delay(where, None, has_run=False)[0]
 
     def choose_job_delay(self, where: str, task: object, *, has_run: bool) -> tuple[float, int]:
-        """Return the seconds and `DelayNoise.steps` for one part of a job.  The task with this name has submitted it in the line `where`."""
+        """Return the seconds and `DelayNoise.steps` for one part of a job.  The task with this number has submitted it in the line `where`."""
 
         def draw(size: float, _unused: float) -> tuple[float, str]:
             return self._spend(_SHORTEST_JOB * (_LONGEST_JOB / _SHORTEST_JOB) ** size), where

@@ -28,7 +28,7 @@ class LoopSteps:
         return self._observer is not None or bool(self._remaining)
 
     def begin(self, time: float, tasks: Collection[object]) -> None:
-        """Note that an iteration is about to run the tasks with these names."""
+        """Note that an iteration is about to run the tasks with these numbers."""
         if not tasks:
             return
         for wake in self._remaining:

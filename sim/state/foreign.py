@@ -24,7 +24,7 @@ from .watch import find_module
 
 __all__ = ["CONTAINERS", "ForeignObjects", "is_package", "is_written_by_user"]
 
-CONTAINERS = frozenset({"builtins", "collections", "queue", "types", "argparse"})
+CONTAINERS = frozenset({"builtins", "collections", "queue", "types", "argparse", "asyncio.queues", "configparser", "shelve"})
 """The modules of the standard library whose instances only hold their owner's data."""
 
 _MOST_CLASSES, _MOST_OBJECTS = 8, 20_000

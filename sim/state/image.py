@@ -17,6 +17,7 @@ import sys
 from builtins import id  # noqa: A004  # its replacement during runs is several times slower
 from collections import deque
 from collections.abc import Iterable, Iterator
+from contextvars import ContextVar
 from functools import cached_property, lru_cache, partial, partialmethod, singledispatchmethod
 from itertools import count
 from threading import Event
@@ -162,6 +163,8 @@ class Image:
             return [*self._visit_instance(value, path), (path, value.__wrapped__)] if is_user_code(str(value.__module__)) else ()
         if kind is count:
             return self._hold(_Count(value, path)) if re.fullmatch(r"count\(-?\d{1,18}\)", repr(value)) else ()
+        if kind is ContextVar:
+            return [(path, default) for default in gc.get_referents(value)]
         if module == "unittest.mock":
             self.mocks.append(value)
             return ()
@@ -218,9 +221,7 @@ class Image:
         for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
             yield f"{path}.<{name}>", cell
         yield from ((path, each) for each in (*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values()))
-        attributes = _Members(function, path, vars(function))
-        if attributes.saved:
-            yield from self._hold(attributes)
+        yield from self._hold(_Members(function, path, vars(function)))
         names, assigned = _read_names(function.__code__)
         namespace = function.__globals__
         for name in names:

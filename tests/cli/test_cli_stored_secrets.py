@@ -416,3 +416,17 @@ def test_a_custom_fault_is_stored_with_the_variable_of_its_secret(capsys, monkey
     monkeypatch.delenv("BROKER_URL")
     with pytest.raises(codec.ScheduleError, match="set the variable 'BROKER_URL'"):
         codec.read(Path("saved"), Service)
+
+
+@pytest.mark.parametrize(
+    ("strategy", "value", "is_kept"),
+    [(st.text(), "q7Zr2mK9xw41", True), (st.text(), "sk_live_" + "a1B2" * 6, False), (st.text().map(str), "q7Zr2mK9xw41", False)],
+)
+def test_only_a_password_that_a_text_strategy_has_made_up_stays_in_the_file(strategy, value, is_kept):
+    class Accounts(Service):
+        @operation(password=strategy)
+        async def sign_up(self, client, password):
+            pass
+
+    schedule = Schedule("accounts.py:Accounts", 1, (Call(0.1, "c1", "sign_up", {"password": value}),))
+    assert (value in codec.encode(withhold_secrets(schedule, Accounts))) == is_kept

@@ -20,7 +20,12 @@ def blocks(language):
 
 
 TRANSCRIPTS = [block for block in blocks("console") if block.startswith("$ ")]
-FAILURES = {"threads": r"^E +assert 1 == 2", "tasks": r"^E +assert not True", "hang": "NoCrash fails: the program of test can never return"}
+FAILURES = {
+    "threads": r"^E +assert 1 == 2",
+    "tasks": r"^E +assert not True",
+    "cancellation": "cancel the block while it waits at test_pool.py",
+    "hang": "NoCrash fails: the program of test can never return",
+}
 
 
 @pytest.mark.slow
@@ -30,6 +35,7 @@ def test_a_command_finds_the_failure_that_the_page_shows(transcript, failure, fo
     command = transcript.removeprefix("$ ").partition("\n")[0]
     words = shlex.split(command)
     (folder / "test_bank.py").write_text(blocks("python")[0])
+    (folder / "test_pool.py").write_text(blocks("python")[1])
     shutil.copytree(ROOT / "examples/guides", folder / "examples/guides")
     ended = subprocess.run([sys.executable, "-m", *words], capture_output=True, text=True, check=False)
     assert ended.returncode == 1, ended.stdout + ended.stderr

@@ -377,3 +377,36 @@ def test_a_rule_that_only_sends_and_sleeps_needs_no_answer():
 
     explore(Notifying, 8)
     assert Notifying.tally.schedules == 8
+
+
+def test_the_first_error_wins_over_that_of_a_teardown(tmp_path):
+    class Mistaken(ClusterMachine):
+        scenario = Store
+        is_whole = True
+
+        @rule()
+        async def update(self):
+            self.is_whole = False
+            await self.cluster.call("missing")
+
+        def teardown(self):
+            assert self.is_whole
+
+    with pytest.raises(ScenarioError, match="no operation 'missing'"):
+        explore(Mistaken, 8)
+    assert not list(tmp_path.rglob("*.json"))
+
+
+def test_a_rule_may_be_discarded_between_a_call_and_its_await():
+    class Discarding(ClusterMachine):
+        scenario = Store
+
+        @rule(keeps=st.booleans())
+        async def add(self, keeps):
+            call = self.cluster.call("add")
+            assume(keeps)
+            with suppress(Unknown, *TIMEOUTS):
+                await call
+
+    explore(Discarding, 8)
+    assert Discarding.tally.schedules == 8

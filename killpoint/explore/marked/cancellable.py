@@ -20,7 +20,7 @@ __tracebackhide__ = True  # pytest shows the user's frames only
 
 
 def cancellable() -> CancellableBlock:
-    """Return a context manager whose block a marked test cancels at each `await`, one per run.  The test goes on after the block.
+    """Return a context manager whose block a marked test cancels at each `await` in turn.  The test goes on after the block.
 
     The cancellation is that of the test's library: `Task.cancel` for asyncio, and a cancel scope for trio or with `@pytest.mark.anyio`.
     Outside the simulation, the block is never cancelled.
@@ -74,7 +74,7 @@ class CancellableBlock:
         if self._delays is not None:
             self._delays.blocks.pop(self, None)
         scope, self._scope, self._coroutine = self._scope, None, None
-        self.cancelled = bool(scope.__exit__(kind, error, traceback))
+        self.cancelled = bool(scope.__exit__(kind, error, traceback)) and error is not None
         return self.cancelled
 
     def _kp_cancel(self) -> None:

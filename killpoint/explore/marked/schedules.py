@@ -157,12 +157,15 @@ class MarkedSchedules:
     def _list_singles(self, threads: list[SurveyedThread]) -> list[Disturbance]:
         """Return the single disturbances, apart from the first cancellations."""
         survey = self._take_survey()
-        preemptions, cancellations = Planner(threads, survey.seconds).list_singles(), survey.list_cancellations()[_FIRST_CANCELLATIONS:]
-        return take_turns([preemptions, self._late_jobs, self._late_messages, cancellations])
+        preemptions, cancellations = (
+            Planner(threads, survey.seconds).list_singles(),
+            self._steps.list_cancellations()[_FIRST_CANCELLATIONS:],
+        )
+        return take_turns([preemptions, self._steps.list_late_jobs(), self._late_messages, cancellations])
 
     @cached_property
-    def _late_jobs(self) -> list[Disturbance]:
-        return self._take_survey().list_late_jobs(self._create_quiet(0), self._scenario)
+    def _steps(self) -> MarkedSurvey:
+        return self._take_survey().survey_waiting_jobs(self._create_quiet(0), self._scenario)
 
     @cached_property
     def _late_messages(self) -> list[Disturbance]:
@@ -177,7 +180,7 @@ class MarkedSchedules:
     @cached_property
     def _first_singles(self) -> dict[Disturbance, None]:
         likeliest = self._list_singles(self._quiet_threads)[:_LIKELIEST]
-        return dict.fromkeys([*self._take_survey().list_cancellations()[:_FIRST_CANCELLATIONS], *likeliest])
+        return dict.fromkeys([*self._steps.list_cancellations()[:_FIRST_CANCELLATIONS], *likeliest])
 
     @cached_property
     def _later_singles(self) -> list[Disturbance]:

@@ -51,6 +51,8 @@ class MarkedSurvey(Survey):
         super().__init__()
         self._lines = lines
         self.sees_steps = True
+        self._base: Disturbance = ()
+        """The overrides of the surveyed run, which each entry repeats."""
         self._steps: list[tuple[float, Collection[object]]] = []
         self._jobs: list[_Job] = []
         self._cancellations: list[DelayNoise] = []
@@ -71,23 +73,26 @@ class MarkedSurvey(Survey):
         """Add a chance to cancel a block."""
         self._cancellations.append(chance)
 
+    def survey_waiting_jobs(self, quiet: Schedule, scenario: type[Scenario]) -> MarkedSurvey:
+        """Return the survey of a run in which each task waits for its jobs.  Cost: one run, if a task has jobs.
+
+        A job that ends at once would hide its `await`, and the branches in which another task gets ahead.
+        """
+        first = next((job.chance for job in self._jobs if job.task is not None), None)
+        if first is None:
+            return self
+        again = MarkedSurvey(lines=False)
+        again._base = (DelayNoise(first.host, first.incarnation, "pool", 0.0, 0, 0.0),)
+        again.observe(quiet.replace(overrides=again._base), scenario)
+        return again
+
     def list_cancellations(self) -> list[Disturbance]:
         """Return one cancellation for each chance."""
         passes = _count_passes(chance.where for chance in self._cancellations)
-        return [(chance,) for _, chance in sorted(zip(passes, self._cancellations, strict=True), key=lambda pair: pair[0])]
+        return [(*self._base, chance) for _, chance in sorted(zip(passes, self._cancellations, strict=True), key=lambda pair: pair[0])]
 
-    def list_late_jobs(self, quiet: Schedule, scenario: type[Scenario]) -> list[Disturbance]:
-        """Return the delays of the first jobs that each task has submitted in each line.  Cost: one run, if a task has jobs."""
-        first = next((job.chance for job in self._jobs if job.task is not None), None)
-        if first is None:
-            return []
-        # A job that ends before its task waits for it would hide the branches in which another task gets ahead.
-        pool, again = DelayNoise(first.host, first.incarnation, "pool", 0.0, 0, 0.0), MarkedSurvey(lines=False)
-        again.observe(quiet.replace(overrides=(pool,)), scenario)
-        return [(pool, *wait) for wait in again._list_all_waits()]
-
-    def _list_all_waits(self) -> list[Disturbance]:
-        """Return the late results, and then the late beginnings."""
+    def list_late_jobs(self) -> list[Disturbance]:
+        """Return the delays of the first jobs that each task has submitted in each line.  The late results come first."""
         passes = _count_passes((job.task, job.chance.where, job.has_run) for job in self._jobs)
         early = [job for count, job in zip(passes, self._jobs, strict=True) if count < PASSES and job.task is not None]
         delays = [take_turns([self._list_waits(job) for job in early if job.has_run is has_run]) for has_run in (True, False)]
@@ -100,7 +105,7 @@ class MarkedSurvey(Survey):
             if lag > _LONGEST_WAIT:
                 break
             if any(task != job.task for task in tasks):
-                waits.append((replace(job.chance, seconds=round(lag + _ROUNDING, 6), steps=steps),))
+                waits.append((*self._base, replace(job.chance, seconds=round(lag + _ROUNDING, 6), steps=steps)))
         return waits
 
 

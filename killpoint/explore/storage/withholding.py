@@ -13,6 +13,7 @@ from itertools import chain, count
 from msgspec.structs import asdict, force_setattr, replace
 
 from ...properties._secrets.masking import list_secrets
+from ...properties._secrets.secret_patterns import find_in_text
 from ...properties.history import Value
 from ...properties.values import Decoder, RestoreError, StoreError, to_json
 from ...report.value_secrets import list_parts
@@ -25,6 +26,9 @@ from ...sim.schedule import Action, Call, Inject, Load, Schedule, Trigger
 from .secret_check import find_needed_secret, find_secret, strip_secrets
 
 __all__ = ["find_stored_secret", "list_secret_warnings", "withhold_secrets"]
+
+_PLAIN_TEXT = re.compile(r"text\((?!.*\)\.(flat)?map\()", re.DOTALL)
+"""Matches the `repr` of `st.text` without a transformation."""
 
 _SHORTEST = 6
 """A shorter value of a variable would match by chance."""
@@ -119,17 +123,19 @@ def _withhold_call(call: Call, operations: Mapping[str, OperationSpec], labels: 
     declared = operations[call.operation].arguments if call.operation in operations else {}
     arguments = dict(call.arguments)
     for name, value in call.arguments.items():
-        if find_secret({name: value}) and not _is_numbered(name, value, declared.get(name)):
+        if find_secret({name: value}) and not _is_made_up(name, value, declared.get(name)):
             arguments[name] = _find_choice(value, declared.get(name)) or _cut_out_variables(name, value) or labels.label_parts(name, value)
     if isinstance(call, Load):
         return replace(call, arguments=arguments, others=tuple(_withhold_call(other, operations, labels) for other in call.others))
     return replace(call, arguments=arguments)
 
 
-def _is_numbered(name: str, value: Value, source: object) -> bool:
-    """Return True if only Killpoint's own values look secret, as with `password=unique.text()`."""
+def _is_made_up(name: str, value: Value, source: object) -> bool:
+    """Return True if only Killpoint's own values look secret, as with `password=unique.text()` or `password=st.text()`."""
     if source is None:
         return False
+    if type(source).__module__.startswith("hypothesis.") and _PLAIN_TEXT.match(repr(source)):  # others may return a constant of the user's
+        return not any(find_in_text(str(value)))  # Hypothesis also draws the literals of the source
     if isinstance(source, Unique):
         return matches(source, value) and _is_plain(source)
     rest = find_layout(source).replace(value, lambda placeholder, leaf: None if _is_plain(placeholder) else leaf)

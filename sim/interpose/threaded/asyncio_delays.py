@@ -17,7 +17,7 @@ from ...threaded.context import here
 from ...threaded.task_waits import is_main_task
 from ...threaded.thread import SimThread
 
-__all__ = ["CancellationInit", "adjust_next_poll", "describe_timer", "list_loop_deadlines", "list_main_sleep", "wait_out"]
+__all__ = ["CancellationInit", "adjust_next_poll", "describe_timer", "identify_task", "list_loop_deadlines", "list_main_sleep", "wait_out"]
 
 _MILLISECOND, _ROUNDING_ERROR = 0.001, 1e-10
 _RELEASE = 1e-6
@@ -34,7 +34,7 @@ def describe_timer(thread: SimThread, delays: DelaySource, when: float, callback
     if kind != "timeout" or delays.expiries is None:
         return timer, None
     task = _find_cancelled(callback)
-    timer = timer._replace(cancelled=_identify_task(task), setter=name_definition(sys._getframe(2)))
+    timer = timer._replace(cancelled=_locate_frame(task), setter=name_definition(sys._getframe(2)))
     if timer.cancelled is None:
         return timer, None
     delivery = Delivery(timer, task)
@@ -79,7 +79,7 @@ def _find_cancelled(callback: object) -> object:
     return None if loop is None else asyncio.current_task(loop)
 
 
-def _identify_task(task: object) -> int | None:
+def _locate_frame(task: object) -> int | None:
     """Return the address of a task's outermost frame, or None if it has none."""
     coroutine = getattr(task, "get_coro", lambda: None)()
     frame = getattr(coroutine, "cr_frame", None)
@@ -103,6 +103,11 @@ def _in_main_task(thread: SimThread) -> bool:
     if task is None or thread is not thread.engine.main:
         return False
     return is_main_task(task)
+
+
+def identify_task(task: asyncio.Task[Any]) -> object:
+    """Return the number of a task.  One that a package has built without the simulated class has only its name."""
+    return getattr(task, "_killpoint_number", None) or task.get_name()
 
 
 def list_loop_deadlines(loop: Any) -> list[Deadline]:
@@ -167,5 +172,5 @@ def _poll_and_stall(thread: SimThread, delays: DelaySource | None, loop: Any, ti
         events.reverse()
     if delays.steps.is_counting:
         owners = (getattr(handle._callback, "__self__", None) for handle in loop._ready)
-        delays.steps.begin(engine.world.now, [owner.get_name() for owner in owners if isinstance(owner, asyncio.Task)])
+        delays.steps.begin(engine.world.now, [identify_task(owner) for owner in owners if isinstance(owner, asyncio.Task)])
     return events

@@ -17,7 +17,7 @@ from ...engines.deadlines import Deadline, describe_deadline, locate_caller
 from ...engines.delays import DelaySource
 from ...threaded.context import here
 from ...threaded.thread import SimThread
-from .asyncio_delays import list_loop_deadlines, list_main_sleep, wait_out
+from .asyncio_delays import identify_task, list_loop_deadlines, list_main_sleep, wait_out
 
 __all__ = ["slow_job"]
 
@@ -27,7 +27,7 @@ _LONGEST_ITERATION = 0.001
 
 
 class _Origin(NamedTuple):
-    """The name of the task that has submitted a job, and the iteration whose end the job must wait for."""
+    """The number of the task that has submitted a job, and the iteration whose end the job must wait for."""
 
     task: object
     poll: int | None
@@ -39,7 +39,9 @@ def slow_job(submitter: SimThread, function: Callable[..., Any]) -> Callable[...
     task = None if loop is None else asyncio.current_task(loop)
     delays = submitter.engine.machine.delays
     poll = delays.steps.polls if task is not None and delays is not None and delays.starts_jobs_late else None
-    return partial(_run_job, submitter, loop, locate_caller(sys._getframe(1)), _Origin(task and task.get_name(), poll), function)
+    return partial(
+        _run_job, submitter, loop, locate_caller(sys._getframe(1)), _Origin(None if task is None else identify_task(task), poll), function
+    )
 
 
 def _take_time(thread: SimThread, delays: DelaySource, where: str, task: object, *, has_run: bool) -> None:

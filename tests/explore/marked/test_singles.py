@@ -41,8 +41,10 @@ async def use_a_slot(library, leaks_at):
         finally:
             free.append(1)
 
-    with killpoint.cancellable():
+    with killpoint.cancellable() as block:
         await query()
+        free.append("returned")
+    assert block.cancelled or free.pop() == "returned"
     await library.sleep(5)  # nothing else is cancelled
     assert free == [1]
 
@@ -74,6 +76,26 @@ def test_a_test_that_hangs_after_the_cancellation_fails(loop):
         await slots.acquire()
 
     assert find_failure(mark(test, loop=loop), 10) == "crash:Hang"
+
+
+def test_the_wait_for_a_new_worker_is_cancelled_in_the_first_runs():
+    async def test():
+        with killpoint.cancellable() as block:
+            await asyncio.to_thread(list)
+        assert not block.cancelled
+
+    assert find_failure(mark(test), 2) == "crash:AssertionError"
+
+
+def test_tasks_with_one_name_lose_no_late_job():
+    async def test(name):
+        async def work():
+            for _ in range(3):
+                await asyncio.to_thread(list)
+
+        await asyncio.gather(*(asyncio.create_task(work(), name=name) for _ in "ab"))
+
+    assert mark(test, name="worker").find_schedules(0).count_singles(1) == mark(test, name=None).find_schedules(0).count_singles(1)
 
 
 def test_a_task_is_also_cancelled_when_its_future_is_done():
@@ -146,7 +168,7 @@ async def open_twice(call, is_fixed):
 def test_a_job_ends_at_each_later_step_of_another_task(loop, call):
     scenario = mark(open_twice, loop=loop, call=call, is_fixed=False)
     record, _ = search(scenario, 200)
-    stored = codec.decode(codec.encode(record.schedule), "file", scenario).schedule
+    stored = codec.decode(codec.encode(record.schedule).encode(), "file", scenario).schedule
     assert run(stored, scenario).failure.signature == record.failure.signature
     assert find_failure(mark(open_twice, loop=loop, call=call, is_fixed=True), 40) is None
 

@@ -145,7 +145,7 @@ def test_a_busy_timeout_passes_in_virtual_time(carrier, journal):
         def write(timeout):
             began, outcome = time.monotonic(), "ok"
             try:
-                connect("/a.db", timeout, isolation_level=None).execute("insert into t values (1)")
+                connect("/a.db", timeout=timeout, isolation_level=None).execute("insert into t values (1)")
             except sqlite3.OperationalError as error:
                 outcome = str(error)
             note(host, **{outcome: round(time.monotonic() - began)})
