@@ -23,6 +23,7 @@ from killpoint.explore.explain.shared_state import explain_shared_state
 from killpoint.properties import Durable
 from killpoint.report.failures.shared_state import SharedStateCause
 from killpoint.sim import codec
+from killpoint.sim.engines.watchdog import watchdog
 from killpoint.sim.schedule import UNLIMITED, Call, Inject, Schedule
 from killpoint.sim.session import check_own_memory, run
 
@@ -168,7 +169,8 @@ def test_a_failure_that_needs_own_memory_names_the_one_object():
 
 
 @pytest.mark.slow
-def test_a_crash_sweep_finds_a_store_that_is_only_in_memory():
+def test_a_crash_sweep_finds_a_store_that_is_only_in_memory(monkeypatch):
+    monkeypatch.setattr(watchdog, "limit", watchdog.limit)  # a sweep turns it off
     scenario = declare(Server())
     sweep, outcomes = CrashSweep(scenario, workload(scenario, 3, settings={}), kinds=["kill"]), []
     sweep.carry_out(outcomes.extend, range(len(sweep.plan().crashes)))

@@ -3,6 +3,7 @@
 import threading
 import time
 import weakref
+from array import array
 from collections import OrderedDict, defaultdict, deque
 from types import SimpleNamespace
 
@@ -449,7 +450,7 @@ def test_variables_are_dropped_if_watching_them_changes_the_run():
 
 
 def test_a_run_that_does_not_repeat_is_not_explained():
-    runs = []
+    runs = array("b")  # runs do not undo its changes
 
     def program():
         runs.append(1)

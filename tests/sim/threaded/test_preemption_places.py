@@ -21,7 +21,7 @@ from killpoint.sim.session import run
 from killpoint.sim.threaded.preemption import HAS_GIL
 
 LIBRARY = """\
-_steps = {}
+import array; _steps = array.array("b")  # as in a real package, runs do not undo it
 def add(state):
     value = state["count"]
     value = abs(value)
@@ -32,7 +32,7 @@ def add_under_gil(state):
 def add_cached(state):
     if not _steps:
         add({"count": 0})
-        _steps["ready"] = True
+        _steps.append(1)
     add(state)
 """
 FILE = "site-packages/tally/counts.py"
