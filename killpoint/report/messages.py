@@ -211,7 +211,8 @@ def _irregular_deliveries(events: Sequence[TraceEvent], position: Mapping[int, i
             if start in delivered:
                 how = "duplicate"
             elif event.host in paused or resumed.get(event.host, -1) > start:
-                how = "across a pause"
+                # The kernel takes a segment at once, and the program reads it later.
+                how = "while it is paused" if event.host in paused and segment_of(send.detail) else "across a pause"
             elif flights[place] > late_after:
                 how = "late"
             else:

@@ -7,7 +7,15 @@ from collections.abc import Container
 from types import CodeType, FrameType
 
 __all__ = ["CALLS", "ENDS", "ITEM_STORES", "JUMPS", "NAMED_STORES", "TRUTH_TESTS"]
-__all__ += ["calls_method", "can_switch_after", "find_attribute_lines", "is_discarding", "is_raising", "is_suspending"]
+__all__ += [
+    "calls_method",
+    "can_switch_after",
+    "find_assigned_globals",
+    "find_attribute_lines",
+    "is_discarding",
+    "is_raising",
+    "is_suspending",
+]
 __all__ += ["line_of", "name_of"]
 
 CALLS = frozenset(("CALL", "CALL_KW", "CALL_FUNCTION_EX"))
@@ -76,3 +84,10 @@ def find_attribute_lines(code: CodeType, names: Container[str]) -> frozenset[int
     """Return the lines that load an attribute or method with one of these names."""
     loads = (each for each in dis.get_instructions(code) if each.opname == "LOAD_ATTR")
     return frozenset(line_of(each) for each in loads if each.argval in names)
+
+
+def find_assigned_globals(code: CodeType) -> set[str]:
+    """Return the globals that some code assigns."""
+    if dis.opmap["STORE_GLOBAL"] not in code.co_code[::2]:  # disassembling is slow
+        return set()
+    return {each.argval for each in dis.get_instructions(code) if each.opname == "STORE_GLOBAL"}

@@ -14,7 +14,7 @@ import sys
 import threading
 from typing import Any
 
-__all__ = ["clear_error", "find_slots", "raise_in", "raise_pending", "release", "state_words"]
+__all__ = ["clear_error", "find_slots", "locate_state_finder", "raise_in", "raise_pending", "release", "state_words"]
 
 _state = ctypes.PYFUNCTYPE(ctypes.c_size_t)(("PyThreadState_Get", ctypes.pythonapi))
 _state_dict = ctypes.PYFUNCTYPE(ctypes.c_size_t)(("PyThreadState_GetDict", ctypes.pythonapi))
@@ -32,6 +32,11 @@ _WORDS = 48
 """The number of 64-bit words at the start of a thread state that are searched."""
 _MOST_WORDS = 256
 """The limit of the search for the lazy imports, which are at the end of the state."""
+
+
+def locate_state_finder() -> int:
+    """Return the address of the C function that returns the calling thread's state, or NULL.  It needs no GIL."""
+    return ctypes.cast(ctypes.pythonapi.PyGILState_GetThisThreadState, ctypes.c_void_p).value or 0
 
 
 def state_words(count: int) -> Any:

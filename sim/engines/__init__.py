@@ -14,7 +14,7 @@ from ..base.platform import require_platform
 require_platform()
 
 # ruff: noqa: E402  # these modules import only on a supported platform
-from .deadlines import Deadline, identify_origin, locate_caller, name_definition
+from .deadlines import Deadline, identify_origin, locate_caller, locate_innermost, name_definition
 from .delays import DelaySource
 from .engine import Waiter
 from .expiries import ExpiryLog
@@ -25,4 +25,14 @@ from .refused_calls import note_refusal
 from .waits import IDLE, JOIN, SLEEP, Wait
 
 __all__ = ["IDLE", "JOIN", "NO_REFUSAL", "SLEEP", "HostThread", "Wait", "Waiter", "is_among", "locate", "locate_caller"]
-__all__ += ["Deadline", "DelaySource", "ExpiryLog", "Identity", "identify_origin", "name_definition", "note_refusal", "state_of"]
+__all__ += [
+    "Deadline",
+    "DelaySource",
+    "ExpiryLog",
+    "Identity",
+    "identify_origin",
+    "locate_innermost",
+    "name_definition",
+    "note_refusal",
+    "state_of",
+]

@@ -8,13 +8,23 @@ from __future__ import annotations
 
 from asyncio import wait_for
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
-from collections.abc import Container, Sequence
+from collections.abc import Container, Iterable, Sequence
 from types import FrameType
 from typing import Literal, NamedTuple
 
 from ..base.frames import is_installed, is_program, strip_site_packages
 
-__all__ = ["MAX_PENDING", "Deadline", "Kind", "Origin", "describe_deadline", "identify_origin", "list_forcible", "locate_caller"]
+__all__ = [
+    "MAX_PENDING",
+    "Deadline",
+    "Kind",
+    "Origin",
+    "describe_deadline",
+    "identify_origin",
+    "list_forcible",
+    "locate_caller",
+    "locate_innermost",
+]
 __all__ += ["name_definition"]
 
 Kind = Literal["timeout", "sleep", "timer"]
@@ -123,6 +133,13 @@ def locate_caller(frame: FrameType | None) -> str:
             installed = installed or f"{strip_site_packages(filename)}:{frame.f_lineno}"
         frame = frame.f_back
     return installed
+
+
+def locate_innermost(frames: Iterable[FrameType]) -> str:
+    """Return the same as `locate_caller` for the frames of a suspended task, the innermost first."""
+    programs = [frame for frame in frames if is_program(frame.f_code.co_filename)]
+    own = [frame for frame in programs if not is_installed(frame.f_code.co_filename)]
+    return locate_caller(next(iter(own or programs), None))
 
 
 def _is_raising(frame: FrameType | None) -> bool:

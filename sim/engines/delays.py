@@ -212,6 +212,14 @@ class DelaySource:
             self._noise.kept.append(decision)
         return decision is not None
 
+    def open_block(self, block: _Block, loop: object) -> None:
+        """Let `cancel_block` cancel a block of this loop."""
+        self.blocks[block] = loop
+
+    def close_block(self, block: _Block) -> None:
+        """Forget a block."""
+        self.blocks.pop(block, None)
+
     def cancel_block(self, loop: object) -> bool:
         """Decide whether to cancel a block between two iterations of its loop, and do so.  Return True if one is cancelled."""
         for block in [block for block, owner in self.blocks.items() if owner is loop]:
@@ -220,7 +228,7 @@ class DelaySource:
             if self._observer is not None:
                 self._observer.on_cancellable(self._describe_last_chance("cancel", where))
             if decision is not None:
-                del self.blocks[block]
+                self.close_block(block)
                 block._kp_cancel()
                 return True
         return False

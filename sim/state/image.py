@@ -10,7 +10,6 @@ and ignores closures.
 
 from __future__ import annotations
 
-import dis
 import gc
 import re
 import sys
@@ -26,6 +25,7 @@ from typing import Any
 
 from ..cpython.contents import read_count, write_count
 from ..cpython.lazy_imports import find_lazy_target
+from ..cpython.opcodes import find_assigned_globals
 from .foreign import CONTAINERS, ForeignObjects, is_package, is_written_by_user
 from .holders import CACHE, MISSING, SCALARS, Attribute, Attributes, Content, Holder, Value, attributes_of, create_holders, globals_of
 from .references import is_user_code, list_code, list_imports
@@ -96,8 +96,7 @@ def _read_names(code: CodeType) -> tuple[tuple[str, ...], frozenset[str]]:
     assigned: set[str] = set()
     for part in list_code(code):
         names |= dict.fromkeys(part.co_names)
-        if dis.opmap["STORE_GLOBAL"] in part.co_code[::2]:
-            assigned.update(each.argval for each in dis.get_instructions(part) if each.opname == "STORE_GLOBAL")
+        assigned |= find_assigned_globals(part)
     return tuple(name for name in names if not name.startswith("@")), frozenset(assigned)
 
 

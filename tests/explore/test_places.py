@@ -296,9 +296,10 @@ def test_a_notebook_leads_with_the_same_parts_and_names_the_file(tmp_path):
 @pytest.mark.parametrize(("run_seconds", "needs_trials", "end"), [(1.25, False, 35.0), (0.125, False, 50.0), (0.125, True, 42.5)])
 def test_shrinking_ends_in_time_for_the_explanation_and_its_cause(monkeypatch, run_seconds, needs_trials, end):
     monkeypatch.setattr(finding.crashes, "has_crashed_disk", lambda _record: needs_trials)
+    monkeypatch.setattr(finding, "is_stall", lambda _record: False)
     now = [0.0]
     monkeypatch.setattr(time, "monotonic", lambda: now[0])
-    clock = finding._ShrinkingClock(type("Shrinker", (), {"best": None, "is_unconfirmed": False}), finding.TimeLimit(60.0))
+    clock = finding._ShrinkingClock(type("Shrinker", (), {"best": None, "record": None, "is_unconfirmed": False}), finding.TimeLimit(60.0))
     while not clock.is_late():
         now[0] += run_seconds
     assert (now[0], clock.reserved) == (end, 60.0 - end)

@@ -8,6 +8,7 @@ import subprocess
 import sys
 import threading
 import time
+from array import array
 from contextlib import suppress
 from functools import cache, partial
 from pathlib import Path
@@ -412,9 +413,13 @@ def test_a_failure_long_after_the_last_action_of_a_session_replays():
     assert run(record.schedule, scenario).digest == record.digest
 
 
-@cache
+ZONES = array("b")  # like a package's cache, which runs do not undo
+
+
 def load_zone():
-    time.time()
+    if not ZONES:
+        time.time()
+        ZONES.append(1)
 
 
 async def stamp_and_fail(host):
@@ -431,11 +436,11 @@ class FillsCache(Scenario):
 @pytest.mark.parametrize("is_first_run", [True, False])
 def test_a_failure_replays_with_an_empty_cache(tmp_path, is_first_run):
     schedule = Schedule(reference_to(FillsCache), seed=1)
-    load_zone.cache_clear()
+    del ZONES[:]
     first, later = run(schedule, FillsCache), run(schedule, FillsCache)
     assert first.digest != later.digest
     path = save(first if is_first_run else later, FillsCache, tmp_path, "cache")
-    load_zone.cache_clear()
+    del ZONES[:]
     assert load(path, FillsCache).identical
 
 

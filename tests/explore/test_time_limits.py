@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ctypes
 import os
 import sys
 import threading
@@ -35,7 +36,15 @@ from killpoint.sim.recovery import AllowanceSpent, Suspicion, confirm_suspicions
 from killpoint.sim.schedule import Schedule
 from killpoint.sim.session import run
 
-CLOCKS = SimpleNamespace(cpu=0.0, wall=0.0, on_compute=lambda: None)
+
+class Clocks(ctypes.Structure):
+    """Readings in C memory, whose changes runs do not undo."""
+
+    _fields_ = (("cpu", ctypes.c_double), ("wall", ctypes.c_double))
+
+
+CLOCKS = Clocks()
+CLOCKS.on_compute = lambda: None
 
 
 @pytest.fixture

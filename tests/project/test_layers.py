@@ -24,7 +24,7 @@ def part_of(path: str) -> str:
 
 def find_upward_imports(package: str, trees: dict[str, ast.Module]) -> set[tuple[str, str]]:
     """Return (file, imported module) for each import from a later part."""
-    order = list_parts(package)
+    order = [*list_parts(package), "__init__"]
     found = set()
     for path, tree in trees.items():
         for target in imports(path, tree):

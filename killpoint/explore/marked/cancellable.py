@@ -8,11 +8,10 @@ from typing import Any, Self
 
 import trio
 
-from ...errors import UsageError
-from ...sim.base.frames import is_installed, is_program, list_stack
-from ...sim.engines import DelaySource
+from ...sim.base.frames import list_stack
+from ...sim.engines import DelaySource, locate_innermost
 from ...sim.interpose import current as running
-from ..explain.races.attribution import format_location
+from ...sim.scenario import ScenarioError
 
 __all__ = ["CancellableBlock", "cancellable"]
 
@@ -53,7 +52,7 @@ class CancellableBlock:
             return self
         uses_anyio = getattr(machine.world.scenario, "_uses_anyio", None)
         if uses_anyio is None:
-            raise UsageError("killpoint.cancellable() works only in a marked test: in a scenario, use faults.cancellations()")
+            raise ScenarioError("killpoint.cancellable() works only in a marked test: in a scenario, use faults.cancellations()")
         loop: object = asyncio._get_running_loop()
         if loop is not None and (task := asyncio.current_task()) is not None:
             self._scope, self._coroutine = _create_anyio_scope() if uses_anyio else _TaskScope(task), task.get_coro()
@@ -61,18 +60,20 @@ class CancellableBlock:
             own = trio.lowlevel.current_task()
             self._scope, self._coroutine, loop = trio.CancelScope(), own.coro, own._runner
         else:
-            raise UsageError("killpoint.cancellable() is not in a task, so nothing could be cancelled: use it in an `async def` function")
+            raise ScenarioError(
+                "killpoint.cancellable() is not in a task, so nothing could be cancelled: use it in an `async def` function"
+            )
         self._scope.__enter__()
         if (delays := machine.delays) is not None:
             self._delays = delays
-            delays.blocks[self] = loop
+            delays.open_block(self, loop)
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None) -> bool:
         if self._scope is None:
             return False
         if self._delays is not None:
-            self._delays.blocks.pop(self, None)
+            self._delays.close_block(self)
         scope, self._scope, self._coroutine = self._scope, None, None
         self.cancelled = bool(scope.__exit__(kind, error, traceback)) and error is not None
         return self.cancelled
@@ -82,9 +83,7 @@ class CancellableBlock:
 
     def _kp_locate(self) -> str:
         """Return the innermost `await` in the user's own code, or else in a package."""
-        frames = [frame for frame in list_stack(self._coroutine) if is_program(frame.f_code.co_filename)]
-        frames = [frame for frame in frames if not is_installed(frame.f_code.co_filename)] or frames
-        return format_location(frames[-1].f_code.co_filename, frames[-1].f_lineno) if frames else ""
+        return locate_innermost(reversed(list_stack(self._coroutine)))
 
 
 def _create_anyio_scope() -> object:

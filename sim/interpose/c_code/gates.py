@@ -12,6 +12,7 @@ import os
 import struct
 
 from ...cpython.objects import keep_forever
+from ...cpython.thread_state import locate_state_finder
 
 __all__ = ["make_gate"]
 
@@ -24,7 +25,7 @@ def make_gate(real: int, hook: int, *, takes_clock: bool) -> int | None:
     It calls `hook` in a thread of Python, and `real` in any other.  With `takes_clock`, it also calls `real` unless the first argument is
     CLOCK_REALTIME or CLOCK_REALTIME_COARSE, which are 0 and 5.
     """
-    find_thread = ctypes.cast(ctypes.pythonapi.PyGILState_GetThisThreadState, ctypes.c_void_p).value or 0
+    find_thread = locate_state_finder()
     assemble = _assemble_x86 if os.uname().machine == "x86_64" else _assemble_arm
     code = assemble(real, hook, find_thread, takes_clock=takes_clock)
     page = mmap.mmap(-1, mmap.PAGESIZE, flags=mmap.MAP_PRIVATE)

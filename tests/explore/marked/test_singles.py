@@ -2,6 +2,7 @@
 
 import asyncio
 import queue
+import tempfile
 import threading
 from functools import partial
 from pathlib import Path
@@ -192,7 +193,7 @@ def test_a_place_without_a_shared_variable_is_preempted_in_a_later_pass():
         assert Path(path).read_text() == "abc"
         thread.join()
 
-    scenario = mark(test, path="/tmp/log")  # on the host's disk
+    scenario = mark(test, path=str(Path(tempfile.gettempdir(), "log")))  # on the host's disk
     schedules = scenario.find_schedules(0)
     failing = [each for each in map(schedules.draw, range(200)) if not each.noise and run(each, scenario).failure]
     assert any(len(each.overrides) == 1 and each.overrides[0].ordinal for each in failing)

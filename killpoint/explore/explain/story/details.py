@@ -99,5 +99,5 @@ def describe_flight(context: Context, flight: Arrow, content: str = "") -> Story
     text = f"{'does not receive' if flight.why else 'receives'} {flight.sender}'s {content}"
     outcome = f"({flight.describe_irregular()})" if flight.irregular else ""
     if flight.why:
-        outcome = describe_loss([flight.why])
+        outcome = describe_loss([flight.why]).removeprefix("lost").strip()
     return StoryRow(end.time, end.index, str(end.host), "message", text, outcome=outcome, events=(end.index,), cause=send.index)
