@@ -64,7 +64,9 @@ def command(*arguments):
 def test_a_race_is_shown_as_an_assertion_and_is_shrunk_saved_replayed_drawn_and_debugged(run_tests, pytester):
     result = run_tests(RACE)
     result.assert_outcomes(failed=1, passed=1)
-    result.stdout.fnmatch_lines(["E * assert 1 == 2", "*confirmed in a fresh process*", "*preempt*", "*test_deposit?True?: 60 runs"])
+    result.stdout.fnmatch_lines(
+        ["E * assert 1 == 2", "*confirmed in a fresh process*", "*preempt*", "*test_deposit?True?: 60 runs, * single disturbances"]
+    )
     assert "never replayed" not in result.stdout.str()
     path = re.search(r"--killpoint-replay=(\S+)", result.stdout.str())[1]
 
@@ -460,7 +462,7 @@ def test_a_quiet_session_says_what_a_pass_has_not_checked(run_tests):
     source = """
     from concurrent.futures import ThreadPoolExecutor
 
-    @pytest.mark.killpoint(examples=5)
+    @pytest.mark.killpoint(examples=5, tolerated_errors=[KeyError])
     def test_job():
         with ThreadPoolExecutor(1) as pool:
             pool.submit({}.pop, "key")

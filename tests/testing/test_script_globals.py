@@ -31,8 +31,8 @@ with Cluster(One) as cluster:
 
 @pytest.mark.smoke
 @pytest.mark.slow
-@pytest.mark.parametrize(("name", "statement", "is_shared"), [("unused", "pass", False), ("hits", "hits += 1", True)])
-def test_only_a_global_that_a_host_uses_is_shared(tmp_path, name, statement, is_shared):
+@pytest.mark.parametrize(("name", "statement"), [("unused", "pass"), ("hits", "hits += 1")])
+def test_neither_a_variable_of_the_script_nor_a_counter_fails_it(tmp_path, name, statement):
     (tmp_path / "script.py").write_text(SCRIPT.format(name=name, statement=statement))
     ended = subprocess.run([sys.executable, "script.py"], cwd=tmp_path, capture_output=True, text=True, check=False)
-    assert (ended.returncode != 0, "Runs changed __main__.hits," in ended.stderr) == (is_shared, is_shared), ended.stderr
+    assert (ended.returncode, "shared-state" in ended.stderr) == (0, False), ended.stderr

@@ -12,6 +12,7 @@ def open_cluster(hosts, **options):
         calm = 0.1
         preemption = False
         check_hangs = False
+        waive = ("shared-state",)  # the test and the client exchange their work in `box`
 
         @operation(timeout=1000.0)
         def work(self, client):

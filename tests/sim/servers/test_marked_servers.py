@@ -119,7 +119,7 @@ async def test_it():
             assert not await reader.get("ready") or published
         await asyncio.gather(publish(), look())
 """
-    run_tests(source).stdout.fnmatch_lines(["Shrunk to 1 decision*", "*cache -> test*"])
+    run_tests(source).stdout.fnmatch_lines(["Shrunk to 1 decision*", "*delay*0.05 s*"])
 
 
 @pytest.mark.usefixtures("needs_postgres")
