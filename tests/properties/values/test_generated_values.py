@@ -15,6 +15,7 @@ from killpoint.explore.states import StateSpace, visit
 from killpoint.properties import Register
 from killpoint.properties.history import Complete, History, Invoke
 from killpoint.properties.readers import read_history, write_history
+from killpoint.sim import codec
 
 SEEDS = range(effort(5, 200))
 
@@ -33,7 +34,7 @@ def test_values_replay_in_a_process_with_another_hash_seed_and_module_name(tmp_p
     digests = []
     for seed in SEEDS:
         run = bounce(draw_values(seed))
-        run.save(paths[seed])
+        codec.write(paths[seed], run.record.schedule)  # `save` would leave out the fields that a `repr` hides
         digests.append(run.record.digest)
     command = [sys.executable, drawn_values.__file__, *paths]
     done = subprocess.run(command, env=os.environ | {"PYTHONHASHSEED": "77"}, capture_output=True, text=True, check=False)
