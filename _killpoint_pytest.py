@@ -5,8 +5,6 @@ All hooks exist from the start, because a test may import Killpoint halfway thro
 change their order with those of `conftest.py`.  Under xdist the controller chooses the seed and hands it to the workers.
 """
 
-from __future__ import annotations
-
 import inspect
 import os
 import signal

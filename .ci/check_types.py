@@ -7,8 +7,6 @@ with its error code, so mypy reports the comment if it misses the mistake.  All 
 After `mypy -p killpoint` it therefore takes a few seconds.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import re

@@ -1,7 +1,5 @@
 """Convert Google-style docstrings to Markdown.  The functions yield blocks, which the caller separates with blank lines."""
 
-from __future__ import annotations
-
 import re
 import textwrap
 from collections.abc import Collection, Iterable, Iterator

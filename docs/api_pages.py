@@ -3,8 +3,6 @@
 Each entry has an anchor with its full name, such as `#killpoint.Cluster.call`.
 """
 
-from __future__ import annotations
-
 import inspect
 import re
 import tomllib

@@ -3,14 +3,13 @@
 Docstrings and annotations come from the source, through griffe, because their values at run time differ between versions of Python.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import inspect
 import json
 import math
 import re
 import sys
+from annotationlib import Format
 from functools import cache
 from pathlib import Path
 from typing import Any
@@ -26,6 +25,11 @@ def read_module(name: str) -> griffe.Module:
     """Parse the source of an imported module."""
     path = Path(inspect.getfile(sys.modules[name]))
     return griffe.visit(name, path, path.read_text(encoding="utf-8"), extensions=griffe.Extensions())
+
+
+def read_signature(function: Any) -> inspect.Signature:
+    """Return a signature without evaluating its annotations, some of whose names exist only for type checkers."""
+    return inspect.signature(function, annotation_format=Format.STRING)
 
 
 def find_definition(value: Any) -> Any:
@@ -88,13 +92,13 @@ def format_parameters(signature: inspect.Signature, sources: dict[str, tuple[obj
 def list_parameters(function: Any, definition: griffe.Function) -> list[str]:
     """Return the parameters of a function or a method, including `self` or `cls`."""
     sources = {parameter.name: (parameter.annotation, parameter.default) for parameter in definition.parameters}
-    return format_parameters(inspect.signature(getattr(function, "__func__", function)), sources)
+    return format_parameters(read_signature(getattr(function, "__func__", function)), sources)
 
 
 def list_fields(cls: type) -> list[str]:
     """Return the fields that the constructor of a struct, a dataclass or a named tuple takes.  Other classes have none."""
     if issubclass(cls, msgspec.Struct) or dataclasses.is_dataclass(cls) or hasattr(cls, "_fields"):
-        return list(inspect.signature(cls).parameters)
+        return list(read_signature(cls).parameters)
     return []
 
 
@@ -105,7 +109,7 @@ def list_constructor_parameters(cls: type) -> list[str]:
     fields = [find_members(cls, name)[0] for name in list_fields(cls)]
     if not fields:
         return []
-    return format_parameters(inspect.signature(cls), {field.name: (field.annotation, field.value) for field in fields})
+    return format_parameters(read_signature(cls), {field.name: (field.annotation, field.value) for field in fields})
 
 
 def format_call(head: str, parameters: list[str], tail: str = "") -> str:

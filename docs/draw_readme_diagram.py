@@ -5,8 +5,6 @@
 It needs Chromium.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -5,8 +5,6 @@
 The pages are committed, so that they can be read without building the manual.  A test fails if they are out of date.
 """
 
-from __future__ import annotations
-
 import argparse
 import inspect
 import re
@@ -126,7 +124,7 @@ def generate_faults() -> Iterator[str]:
     yield from ("# Faults", "", "[Fault injection](fault-injection.md) explains targets, injection points and the budget.", "")
     yield from ("## Mixes", "", "A scenario joins these functions of `killpoint.faults` with `|`.", "")
     members = [(name, getattr(faults, name)) for name in sorted(faults.__all__)]
-    mixes = [(name, mix) for name, mix in members if inspect.isfunction(mix) and mix.__annotations__.get("return") == "FaultMix"]
+    mixes = [(name, mix) for name, mix in members if inspect.isfunction(mix) and mix.__annotations__.get("return") is faults.FaultMix]
     summaries = {name: (inspect.getdoc(mix) or "").partition("\n\n")[0].removeprefix("Return a mix of ") for name, mix in mixes}
     yield from format_table(("mix", "draws"), ((f"`{name}`", summary) for name, summary in summaries.items()))
     yield from ("## Kinds", "", KINDS, "")

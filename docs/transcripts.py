@@ -7,8 +7,6 @@ A transcript is its own template.  Each row becomes the most similar line of the
 To add a transcript, paste the rows that the page needs, add a table to docs/schedules/index.toml, and run this with `--record NAME`.
 """
 
-from __future__ import annotations
-
 import argparse
 import difflib
 import json

@@ -4,8 +4,6 @@ The simulator keeps and patches the clocks, sockets and entropy that it finds at
 those for a while, so the simulator would keep a fake for the rest of the process.  The originals are therefore put back during each import.
 """
 
-from __future__ import annotations
-
 import gc
 import sys
 from collections.abc import Sequence

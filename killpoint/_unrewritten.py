@@ -8,8 +8,6 @@ pytest's import hook gives these modules the ordinary loader.
 The top-level modules stay with pytest.  Otherwise a second session in the process would warn that it cannot rewrite them.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from importlib.abc import MetaPathFinder

@@ -1,7 +1,5 @@
 """The exit codes of commands, and the errors that describe bad input in one sentence and so need no traceback."""
 
-from __future__ import annotations
-
 import sys
 
 __all__ = ["BAD_INPUT", "BROKEN_PIPE", "FAILED", "INTERNAL_ERROR", "INTERRUPTED", "UNKNOWN", "VALID", "UsageError", "is_bad_input"]

@@ -4,8 +4,6 @@ Hand-written logs often get ordering and timeouts wrong.  `Recorder` numbers and
 as an unknown outcome.  The client then continues under a new process name, because its last operation may still take effect.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Iterator, Mapping

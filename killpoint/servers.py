@@ -8,8 +8,6 @@ Example:
     (5432, 6379)
 """
 
-from __future__ import annotations
-
 from .sim.servers import ServerError, ServerProgram, Setting
 from .sim.servers.pgbouncer import PgBouncer
 from .sim.servers.postgres import Postgres, Schema

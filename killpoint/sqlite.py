@@ -1,7 +1,5 @@
 """`killpoint.sqlite.connect(path)` opens a SQLite database, both in simulated and in real runs.  It needs the `sqlite` extra."""
 
-from __future__ import annotations
-
 try:
     from .sim.sqlite.connecting import connect
 except ImportError as error:

@@ -9,8 +9,6 @@ For example::
         assert all(row["outcome"] != "fail" for row in run.operations)
 """
 
-from __future__ import annotations
-
 from hypothesis import strategies as st
 
 from .explore.catalog import reference_to

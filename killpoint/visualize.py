@@ -7,8 +7,6 @@ These orders respect real time, so they also satisfy every weaker model.  The ab
 case the operations are drawn without an order, and the weaker model's evidence is marked.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Sequence
 from functools import partial

@@ -4,8 +4,6 @@ Without names it executes all.
 With `notebooks` as OUT it updates the stored copies.  It exits with 1 if a cell raises.  Each notebook runs in a temporary folder.
 """
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 from tempfile import TemporaryDirectory

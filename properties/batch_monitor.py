@@ -5,8 +5,6 @@ the monitor can also check early, each time the history has grown by a given fac
 final one.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable
 from contextlib import suppress

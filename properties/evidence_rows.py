@@ -1,7 +1,5 @@
 """The types of the lines of evidence, so that a report can select among them without reading their text."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Literal
 

@@ -20,8 +20,6 @@ Cost: O(n log n) time and O(n c) real-time edges, for n operations with concurre
 Checkers of long histories use arrays instead.  networkx is imported when the first graph is built, which takes half a second.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path

@@ -4,8 +4,6 @@ The checkers that run during a search are built for speed.  Once a counterexampl
 the same violation in the networkx graph.  If it finds none where it should, one of the two has a bug.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from itertools import pairwise

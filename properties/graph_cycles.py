@@ -10,8 +10,6 @@ versions precede each other.  Longer cycles need no search: real time is an inte
 Cost: reachability is kept as one bit for each pair of operation and version, so memory is quadratic: about 25 MB for 10,000 writes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise

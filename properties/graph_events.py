@@ -5,8 +5,6 @@ trace event, so that one loop can handle these and the messages of a full trace.
 get more fields.  An event that needs more is therefore an instance of a subclass.  `==` ignores the added fields.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Protocol
 

@@ -5,8 +5,6 @@ through `items()`, and its algorithms and copies do not.  So `items()` yields th
 The fields are rendered only when a writer asks for them.
 """
 
-from __future__ import annotations
-
 import io
 from collections.abc import ItemsView, Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """The history graph of a simulated run in progress.  An update costs time only for the new events and the edges that they change."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass, field

@@ -11,8 +11,6 @@
 The function is called once, at the end of a run, so it cannot stop a run early as a monitor does.
 """
 
-from __future__ import annotations
-
 import inspect
 import linecache
 import traceback

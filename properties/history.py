@@ -21,8 +21,6 @@ Events are msgspec structs, which are serializable and take a fraction of a micr
 most numerous ones.  That is safe because values are immutable and cannot form reference cycles.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from enum import StrEnum

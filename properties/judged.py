@@ -4,8 +4,6 @@ A `valid` verdict alone does not show that a property was tested.  So a monitor 
 A search adds these up.  It names each property that judged nothing, and it is not valid if a need was met in none of its runs.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from difflib import get_close_matches

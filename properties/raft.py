@@ -14,8 +14,6 @@ entry and each vote takes one dictionary entry.
 took it, and otherwise copies the log's chains.  A collision of the 64-bit hash can hide a violation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import ClassVar, cast
 

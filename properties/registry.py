@@ -4,8 +4,6 @@ To add a built-in checker, write its model in one file and add a line to `BUILT_
 group `killpoint.checkers` (see docs/how-to/extend.md).  Importing this module imports no model.
 """
 
-from __future__ import annotations
-
 import inspect
 import re
 from collections.abc import Collection

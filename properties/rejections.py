@@ -9,8 +9,6 @@ For a lock, a result of false means rejection.  A cas can follow several convent
 the remaining conventions disagree about an operation, the user must choose one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from collections.abc import Set as AbstractSet
 from typing import NamedTuple, TypeGuard

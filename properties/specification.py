@@ -19,8 +19,6 @@ If it overrides `step`, for example, only the hints that it defines itself are u
 Prior art: Knossos's `model.clj` and Porcupine's `Model`.  Porcupine's users often ask for explained refusals (its issues 4, 21 and 37).
 """
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from collections.abc import Set as AbstractSet

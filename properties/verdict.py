@@ -9,8 +9,6 @@ stops the simulation there.  `finish` returns the final verdict.  `verdict_of` f
 offline checks agree.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from enum import StrEnum

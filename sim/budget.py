@@ -7,8 +7,6 @@ planned, so it still holds after the shrinker has moved actions.
 A second limit bounds the hosts that break their promises.  It holds in unlimited runs too, because safety depends on it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 

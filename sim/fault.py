@@ -7,8 +7,6 @@ The built-in kinds are in `killpoint.faults`.  A scenario can add its own by sub
 class name in kebab case.  The generator may disable each kind of a mix separately for a schedule.
 """
 
-from __future__ import annotations
-
 import re
 import warnings
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence

@@ -5,8 +5,6 @@ The code of a fault with `for_real` takes a `FaultWorld`, so that a type checker
 
 # ruff: noqa: D102
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable
 from typing import Protocol, TypeVar

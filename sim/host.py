@@ -13,8 +13,6 @@ runner of real runs both implement this protocol.
 Under trio, `send` is synchronous because a checkpoint would double the cost of a message.  A simulated thread stops exactly at its send.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from random import Random
 from typing import Any, Protocol

@@ -8,8 +8,6 @@ and `os` call `at_once`, because a trio task cannot be suspended inside a synchr
 the same errors.
 """
 
-from __future__ import annotations
-
 import os
 from binascii import crc32
 from collections import Counter

@@ -13,8 +13,6 @@ deleting an action does not shift later draws.
 Cost: one hash per message (0.7 us) with noise, and nothing without.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager

@@ -4,8 +4,6 @@ A record holds the history, the outcomes of the faults, statistics and the diges
 record with methods for inspecting it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from itertools import takewhile
 

@@ -1,7 +1,5 @@
 """Run a schedule again and look inside the hosts at chosen points, without changing the run."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import closing
 from heapq import heappush

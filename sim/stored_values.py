@@ -3,8 +3,6 @@
 Formats 1 to 4 hold plain JSON, which the reader converts to the annotated types.  Later formats hold tagged values, which return as they were.
 """
 
-from __future__ import annotations
-
 import json
 import math
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Keep the suite fast: share compiled modules between processes, limit garbage collection, and balance the tests among workers."""
 
-from __future__ import annotations
-
 import fcntl
 import gc
 import os

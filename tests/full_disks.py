@@ -1,7 +1,5 @@
 """Make real writes fail as on a full disk, and compare a folder's files before and after."""
 
-from __future__ import annotations
-
 import resource
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """CivicTrust under all the faults of its scenario.  `pytest -k invariants` runs this test."""
 
-from __future__ import annotations
-
 from effort import effort
 
 from killpoint import machine

@@ -1,7 +1,5 @@
 """Statehouse under all the faults of its scenario.  `pytest -k invariants` runs this test."""
 
-from __future__ import annotations
-
 import pytest
 
 from killpoint import machine

@@ -5,8 +5,6 @@
 The cluster has three nodes and the transparency log.  Each client issues a document every 10 ms, which is about one round trip.
 """
 
-from __future__ import annotations
-
 from benchmarks.support.command import Parser
 from benchmarks.support.timing import measure_cpu
 from killpoint import Call, Schedule

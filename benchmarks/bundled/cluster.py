@@ -9,8 +9,6 @@ the size of a document.  etcd uses its default election timeout of 1 s, and Civi
 The second command measures the startup of a node with that many log entries, killed just before its next snapshot.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import signal

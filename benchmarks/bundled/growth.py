@@ -13,8 +13,6 @@ Memory is the largest resident set.  Disk space counts allocated blocks, and its
 The default run takes about three CPU minutes.  It needs Linux.  The exit code is 1 if a key is wrong after the start.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor

@@ -3,8 +3,6 @@
 python -m benchmarks.bundled.http2
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 

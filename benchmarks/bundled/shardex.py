@@ -9,8 +9,6 @@ its default settings, takes minutes to build, and is skipped if it is not instal
 Finally, a process crashes with 9,999 postings in the log, and the slowest of five `detect_crash` calls is reported.
 """
 
-from __future__ import annotations
-
 import statistics
 import subprocess
 import sys

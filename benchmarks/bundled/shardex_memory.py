@@ -6,8 +6,6 @@ The vectors are drawn in 1,000 clusters and written to a file, from which anothe
 largest resident set, including Python and numpy.  The exit code is 3 if the build fails.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -11,8 +11,6 @@
 The benchmark stops every server that it starts.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import statistics

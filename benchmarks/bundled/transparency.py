@@ -6,8 +6,6 @@ The log is written to a real folder, in submissions of 100 digests with one chec
 and the slowest start counts.  Memory is the size of the log's Python objects after recovery.
 """
 
-from __future__ import annotations
-
 import statistics
 import time
 import tracemalloc

@@ -6,8 +6,6 @@ Recovery opens the log, which verifies it, and reads all records.  Each time is 
 measured on a 2 GB log.  The logs are written below FOLDER (default: the temporary folder) and then removed.
 """
 
-from __future__ import annotations
-
 import tempfile
 import time
 from pathlib import Path

@@ -14,8 +14,6 @@
 The checkouts alternate, and the table has the median of the rounds.
 """
 
-from __future__ import annotations
-
 import json
 import shutil
 import statistics

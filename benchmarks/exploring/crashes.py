@@ -6,8 +6,6 @@ The table shows wall time and CPU time.  On a shared machine only CPU time is co
 and the total is extrapolated.
 """
 
-from __future__ import annotations
-
 import time
 from multiprocessing import get_context
 

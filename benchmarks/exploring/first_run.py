@@ -8,8 +8,6 @@ round deletes the modules that pytest has cached there, and runs the example twi
 The time is the CPU time of all processes.  The checkouts alternate, and the table has the median of the rounds.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import statistics

@@ -7,8 +7,6 @@ schedules.  The serial part follows from the ratio by Amdahl's law.  It includes
 the last run.  Both are fixed costs, so a longer search has a smaller serial part.
 """
 
-from __future__ import annotations
-
 import sys
 import tempfile
 import time

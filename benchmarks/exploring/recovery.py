@@ -5,8 +5,6 @@
 The default scenarios are the bundled systems and the correct protocols.  The exit code is 1 if a run fails.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from collections import Counter

@@ -8,8 +8,6 @@
   limit of the machine, which is below 2 on shared cores.
 """
 
-from __future__ import annotations
-
 import statistics
 import time
 from collections.abc import Callable

@@ -6,8 +6,6 @@ FOLDER holds any of `etcd/` (Jepsen logs, with verdicts in `expected.tsv`), `kv/
 (`good/`, `bad/`), `mutex/` (bad) and `multi-register/` (good).  The exit code is 1 if a verdict is wrong.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from functools import partial

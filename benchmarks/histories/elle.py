@@ -10,8 +10,6 @@ For each isolation level, the table counts agreements and the violations that on
 Killpoint may find more.  A violation that only Elle finds is a bug in Killpoint, and makes the exit code 1.
 """
 
-from __future__ import annotations
-
 import random
 import shlex
 import shutil

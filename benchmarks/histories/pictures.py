@@ -6,8 +6,6 @@ The histories come from `cases/objects.py`.  The table shows the CPU seconds to 
 also shows the time to the first picture, and the median and longest redraw during 50 zoom steps and 10 pans.
 """
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

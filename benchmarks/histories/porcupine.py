@@ -13,8 +13,6 @@ Porcupine's time divided by Killpoint's.  It is a lower bound if Porcupine was s
 The second form compares verdicts on random histories of 30 operations, with failures, timeouts and some wrong responses.
 """
 
-from __future__ import annotations
-
 import heapq
 import os
 import random

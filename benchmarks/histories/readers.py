@@ -6,8 +6,6 @@ Each history is generated from a seed, and has ten clients and N events (default
 process.  Seconds are the median CPU time of three reads, including building the operations.  Memory is the peak of the process.
 """
 
-from __future__ import annotations
-
 import bz2
 import gzip
 import json

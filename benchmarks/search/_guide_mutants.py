@@ -5,8 +5,6 @@ it.  Their code is taken from the guide, corrected where it is wrong on purpose,
 generator explores without having seen the correct program.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from pathlib import Path

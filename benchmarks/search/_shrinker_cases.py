@@ -1,7 +1,5 @@
 """Failures of the tests' small scenarios, for `shrinker.py`.  Most are the failures that a speculative pass was written for."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Any
 

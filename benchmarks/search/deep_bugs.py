@@ -11,8 +11,6 @@ The protocols were written without looking at the generator.  Those in `_systems
 `--rules` searches with a `ClusterMachine`: a `plain` one, one with an `invariant`, or one with a `rule`.  Both of these do nothing.
 """
 
-from __future__ import annotations
-
 import argparse
 import statistics
 import sys

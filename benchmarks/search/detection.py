@@ -6,8 +6,6 @@ Each bug is planted in a server for trio, for asyncio and for threads.  A row ha
 every machine.  The exit code is 1 if a search misses its bug.
 """
 
-from __future__ import annotations
-
 import sys
 
 from benchmarks.search._systems import load_test_module

@@ -9,8 +9,6 @@ Each probe is validated first.  It must report its bug's trigger with the mutant
 `--correct` runs the schedules without the mutant, so that no bad state should be reached.
 """
 
-from __future__ import annotations
-
 import argparse
 import inspect
 import sys

@@ -9,8 +9,6 @@ The pairs were written from the manual, without looking at the simulator or the 
 To shrink a failure, run `killpoint explore benchmarks/systems/process_bugs/scenarios.py:NAME_bug`, or the same with `NAME_correction`.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 from collections import Counter

@@ -5,8 +5,6 @@
 `lines` asks about FUNCTION, and `writes` about VARIABLE.  Each figure is the best of three runs after the imports.
 """
 
-from __future__ import annotations
-
 import time
 import timeit
 from collections.abc import Callable

@@ -14,8 +14,6 @@ every machine.  Three things save time:
 - A pass is no longer switched off once that has made `--enough` results worse.
 """
 
-from __future__ import annotations
-
 import statistics
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager

@@ -10,8 +10,6 @@ takes over from that call on.  A row shows the call if it is on the same host an
 form has the steps that the timeline prints, which may be requests to that host.  The long form has those of `-v`.
 """
 
-from __future__ import annotations
-
 import inspect
 import sys
 import tempfile

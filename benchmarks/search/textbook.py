@@ -5,8 +5,6 @@ The search was designed with the pairs of `design`.  Run `held_out` only to meas
     python -m benchmarks.search.textbook held_out
 """
 
-from __future__ import annotations
-
 import importlib
 import pkgutil
 import sys

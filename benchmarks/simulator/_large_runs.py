@@ -1,7 +1,5 @@
 """The cases of `costs.py` that matter in large runs: events among 5 to 100 nodes, clock readings, and the check of large messages."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import statistics

@@ -1,7 +1,5 @@
 """The case of `costs.py` that compares a run with one that has ten times the hosts."""
 
-from __future__ import annotations
-
 import time
 
 from benchmarks.simulator._small_runs import Figures

@@ -3,8 +3,6 @@
 A threaded program is a class whose `first` and `second` run in one thread each.  `holds` is asked afterwards.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from contextlib import AsyncExitStack, nullcontext

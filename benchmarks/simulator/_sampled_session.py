@@ -4,8 +4,6 @@
 tests.  `plain` and `marked` run the tests whose ids are on the standard input.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Generator

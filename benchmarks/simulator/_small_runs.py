@@ -1,7 +1,5 @@
 """The cases of `costs.py` with a few hosts: messages, sleeps, restarts, idle Raft, and the memory of a million messages."""
 
-from __future__ import annotations
-
 import gc
 import time
 from collections.abc import Callable, Iterator

@@ -15,8 +15,6 @@ whose speed drifts.  All figures are medians.
 seedloop has no sockets, so it runs only the last two, with its own messages.  Their latency is fixed at 1 to 20 ms.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import socket

@@ -7,8 +7,6 @@ For a threaded program the figure is the CPU time to the first failure, without 
 run of the correct version.  The tools alternate in one process, and each figure is the median over the seeds.
 """
 
-from __future__ import annotations
-
 import statistics
 import threading
 import time

@@ -10,8 +10,6 @@ once before that.
 check failed.  The results do not depend on the machine.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 from concurrent.futures import ProcessPoolExecutor

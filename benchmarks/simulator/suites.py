@@ -14,8 +14,6 @@ All tests of a mode share one process, so state that a marked test leaves behind
 of JSON lines.  The same command resumes from that file; delete it to measure again.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

@@ -1,7 +1,5 @@
 """Measure CPU time on a machine whose speed drifts, by taking medians and alternating the compared functions."""
 
-from __future__ import annotations
-
 import statistics
 import time
 from collections.abc import Callable

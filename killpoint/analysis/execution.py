@@ -4,8 +4,6 @@ Workers are forked, not spawned.  A forked worker already has the scenario, even
 a main guard.  The parent sends run numbers through a pipe and receives table rows.
 """
 
-from __future__ import annotations
-
 import gc
 import io
 import os

@@ -1,7 +1,5 @@
 """Build pandas data frames from table rows, with the same column types whether or not a table is empty."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from importlib import import_module
 from typing import TYPE_CHECKING, Any

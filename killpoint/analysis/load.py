@@ -4,8 +4,6 @@ Generated schedules place a few calls where they are likely to expose bugs.  Lat
 rate instead.  The faults, the noise and the settings of the schedule stay as they are.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import count

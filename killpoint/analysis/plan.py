@@ -3,8 +3,6 @@
 A schedule depends on the plan and the number only.  So a sample stores no records: it runs a number again when asked for its `Run`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import partial

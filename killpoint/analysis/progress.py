@@ -4,8 +4,6 @@ rich's progress bars need ipywidgets in a notebook and leave nothing readable in
 notebook, and writes to standard error elsewhere.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from typing import Any

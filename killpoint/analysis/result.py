@@ -1,7 +1,5 @@
 """The result of `killpoint.sample`: data frames, and the way from any row back to its run."""
 
-from __future__ import annotations
-
 import operator
 import warnings
 from collections.abc import Iterable, Mapping

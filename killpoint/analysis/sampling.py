@@ -1,7 +1,5 @@
 """`killpoint.sample`: run many schedules of a scenario and collect the results as data frames."""
 
-from __future__ import annotations
-
 import sys
 import warnings
 from contextlib import closing, suppress

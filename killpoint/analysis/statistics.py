@@ -1,7 +1,5 @@
 """Compute the figures that the plots show from a sample's data frames."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from math import inf, nan, sqrt
 from typing import TYPE_CHECKING

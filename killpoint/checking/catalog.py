@@ -1,7 +1,5 @@
 """Describe the registered checkers, and suggest the ones that fit a history.  The entries are in `properties/registry.py`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import fields, is_dataclass
 from difflib import get_close_matches

@@ -4,8 +4,6 @@ A specialized checker reports some conflict, but not necessarily the first.  The
 first return that it cannot explain.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ..properties._support.interruption import Interrupted

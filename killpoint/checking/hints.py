@@ -4,8 +4,6 @@ A hint never changes the status.  Typical mistakes are an undeclared initial val
 place of the client's.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace

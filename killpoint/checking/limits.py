@@ -13,8 +13,6 @@ Memory means resident memory.  By default the command line allows half of what i
 machine swaps.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

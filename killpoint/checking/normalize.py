@@ -1,7 +1,5 @@
 """Convert the various ways of recording operations into the forms that the models expect."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from itertools import chain
 from typing import Any, TypeGuard

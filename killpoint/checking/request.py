@@ -1,7 +1,5 @@
 """Parse and validate a request to check a history: the models, the consistency or isolation level, and the options."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, fields, replace
 from difflib import get_close_matches

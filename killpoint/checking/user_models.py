@@ -4,8 +4,6 @@
 so an exception in it becomes an error message with the line number instead of a verdict.
 """
 
-from __future__ import annotations
-
 import traceback
 from pathlib import Path
 

@@ -4,8 +4,6 @@ Examples are a history in which every call timed out, one without reads, and a l
 `unknown`, with a reason that names what is missing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import msgspec

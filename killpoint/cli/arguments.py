@@ -4,8 +4,6 @@ The help shows the most common options first.  A command's essential options are
 `docs/generate.py` builds the manual's page from the same parsers.
 """
 
-from __future__ import annotations
-
 import argparse
 import textwrap
 from collections.abc import Sequence

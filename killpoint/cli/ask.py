@@ -1,7 +1,5 @@
 """`killpoint ask FILE QUESTION`: replay a saved schedule, and answer a question about it."""
 
-from __future__ import annotations
-
 import shlex
 from argparse import Namespace
 from collections import Counter

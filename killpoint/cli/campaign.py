@@ -1,7 +1,5 @@
 """`killpoint campaign FILE`: show the results of a campaign as tables or a page, and export its failing schedules."""
 
-from __future__ import annotations
-
 import json
 from argparse import Namespace
 from collections.abc import Sequence

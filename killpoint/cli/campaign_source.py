@@ -1,7 +1,5 @@
 """The tasks and the workers that `explore` has with and without `--results`."""
 
-from __future__ import annotations
-
 import time
 from argparse import Namespace
 from collections import Counter

@@ -17,8 +17,6 @@ An exceeded limit says nothing about the history, so its verdict is `unknown`.  
 input, and gets no verdict.  A script can thus rely on exit code 1 to mean a violation.
 """
 
-from __future__ import annotations
-
 import os
 import threading
 import traceback

@@ -3,8 +3,6 @@
 Data that the target format cannot represent is dropped, with a note on standard error.
 """
 
-from __future__ import annotations
-
 import sys
 from argparse import Namespace
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Decide how many processes a search uses without `--jobs`, and when it starts them."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """`killpoint crashes SCENARIO`: inject a crash at every injection point of a scenario, or of a script with `main` and `check`."""
 
-from __future__ import annotations
-
 import errno
 import shlex
 import sys

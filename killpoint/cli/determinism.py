@@ -1,7 +1,5 @@
 """`killpoint determinism SCENARIO`: check that two differently configured processes produce identical runs."""
 
-from __future__ import annotations
-
 from argparse import Namespace
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`killpoint diff A B`: show where two runs first differ, and the differences that follow."""
 
-from __future__ import annotations
-
 from argparse import Namespace
 
 from ..debugging.diff import Difference

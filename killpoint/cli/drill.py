@@ -1,7 +1,5 @@
 """`killpoint drill SCENARIO [DRILL ...]`: run planned failures, simulated or as real runs, and report on each."""
 
-from __future__ import annotations
-
 import re
 import shlex
 import sys

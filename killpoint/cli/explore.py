@@ -21,8 +21,6 @@ From stage 2 on, the first Ctrl-C only sets a flag (see `interrupt.py`).  An int
 smallest failure so far.
 """
 
-from __future__ import annotations
-
 import json
 import shlex
 import tempfile

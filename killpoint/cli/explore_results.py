@@ -3,8 +3,6 @@
 Such a campaign resumes where it was interrupted.  Campaigns with different seeds can share one file.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from argparse import Namespace

@@ -1,7 +1,5 @@
 """`killpoint faults [KIND]`: list the fault kinds, or describe one with its parameters."""
 
-from __future__ import annotations
-
 import difflib
 import inspect
 from argparse import Namespace

@@ -1,7 +1,5 @@
 """Report the current step and the executing code when a command has been silent for several seconds."""
 
-from __future__ import annotations
-
 import time
 from argparse import Namespace
 from collections import Counter

@@ -5,8 +5,6 @@ handler therefore only sets a flag, which campaigns and the shrinker check betwe
 that is in progress.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

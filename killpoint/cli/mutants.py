@@ -1,7 +1,5 @@
 """`killpoint mutants [SCENARIO]`: list the planted bugs and the shortest schedules known to expose them."""
 
-from __future__ import annotations
-
 import re
 from argparse import Namespace
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """`killpoint nemeses [SCENARIO]`: list the nemeses that `--nemesis` accepts."""
 
-from __future__ import annotations
-
 from argparse import Namespace
 
 from ..explore.generate import check_nemesis

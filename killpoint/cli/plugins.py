@@ -1,7 +1,5 @@
 """Report broken entry points in the commands that list checkers, fault kinds and nemeses."""
 
-from __future__ import annotations
-
 import sys
 
 from ..properties._support.plugins import PluginGroup

@@ -1,7 +1,5 @@
 """Show the progress of reading a file on standard error: a bar after one second on a terminal, and occasional lines otherwise."""
 
-from __future__ import annotations
-
 import sys
 import time
 from types import TracebackType

@@ -1,7 +1,5 @@
 """Start a command again under a fixed hash seed, which Python reads only at startup.  Its worker processes inherit the seed."""
 
-from __future__ import annotations
-
 import os
 import re
 import sys

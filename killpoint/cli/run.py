@@ -1,7 +1,5 @@
 """`killpoint run SCENARIO`: run one schedule, simulated or on local processes."""
 
-from __future__ import annotations
-
 import shlex
 from argparse import Namespace
 from collections import Counter

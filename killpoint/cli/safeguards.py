@@ -3,8 +3,6 @@
 The report is advice and not a verdict, so an unnoticed removal changes the exit code only with `--strict`.
 """
 
-from __future__ import annotations
-
 from argparse import Namespace
 from contextlib import ExitStack
 

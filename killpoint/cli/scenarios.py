@@ -1,7 +1,5 @@
 """`killpoint scenarios`: list and describe the installed scenarios."""
 
-from __future__ import annotations
-
 from argparse import Namespace
 
 from ..explore.catalog import UnknownScenarioError, find_scenario, scenario_names

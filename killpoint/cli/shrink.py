@@ -1,7 +1,5 @@
 """`killpoint shrink FILE`: continue shrinking a failing schedule."""
 
-from __future__ import annotations
-
 import os
 from argparse import Namespace
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """`killpoint states SPACE`: visit every state of a small system until one violates an invariant."""
 
-from __future__ import annotations
-
 from argparse import Namespace
 from collections.abc import Sequence
 from typing import Any

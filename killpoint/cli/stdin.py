@@ -1,7 +1,5 @@
 """Copy standard input to a temporary file, because finding line numbers needs a second pass over the history."""
 
-from __future__ import annotations
-
 import shutil
 import sys
 from collections.abc import Iterator

@@ -7,8 +7,6 @@ so the user learns that the result is lost.
 At exit, Python retries unwritten output and prints an error.  `abandon_output` prevents that.
 """
 
-from __future__ import annotations
-
 import io
 import os
 import sys

@@ -1,7 +1,5 @@
 """Apply `--mutant` and `--no-mutant` to a saved schedule."""
 
-from __future__ import annotations
-
 from argparse import Namespace
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The table of `Run.changes_of`: when a variable or a file changed, and which line changed it."""
 
-from __future__ import annotations
-
 import warnings
 
 from ..explore.explain.questions.question import Question, QuestionError

@@ -4,8 +4,6 @@ The debugger shows only the frames of the hosts' programs.  It has two extra com
 hosts of the stopped cluster.
 """
 
-from __future__ import annotations
-
 import os
 import pdb
 import sys

@@ -4,8 +4,6 @@
 disk, and the code and variables of the host at the first difference.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from html import escape
 from typing import Protocol

@@ -1,7 +1,5 @@
 """The state of a cluster at one virtual time, as plain values: hosts, their files, and their tasks with stacks and local variables."""
 
-from __future__ import annotations
-
 import linecache
 import re
 import sys

@@ -1,7 +1,5 @@
 """Find the source lines of trace events.  One more run collects them on demand, so that no other run pays for walking stacks."""
 
-from __future__ import annotations
-
 import warnings
 from functools import cached_property
 

@@ -12,8 +12,6 @@ to `RUNS` traced runs, once per process, and less than twice `event_budget` even
 restarted.  The measurements of an expensive scenario are also kept on disk (`sim/trials/measurements.py`).
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, closing, nullcontext

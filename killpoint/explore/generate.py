@@ -23,8 +23,6 @@ nemesis.  A search begins with single faults (`nemeses/single_faults/`) and shor
 the director take most of the opening's numbers.  A search with a time limit may stop a live nemesis early (`support/shortening.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from functools import cache, partial
 from itertools import islice

@@ -1,7 +1,5 @@
 """Find the scenario that a schedule file names."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from ..report.cells import find_redefinition

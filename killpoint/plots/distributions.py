@@ -1,7 +1,5 @@
 """Plots over all runs of a sample: failover times and failure rates."""
 
-from __future__ import annotations
-
 import numpy as np
 from matplotlib.artist import Artist
 from matplotlib.axes import Axes

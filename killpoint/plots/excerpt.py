@@ -1,7 +1,5 @@
 """Reduce a history graph to the nodes that are worth drawing.  Even a run of a few actions has thousands of events."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from itertools import chain, islice
 from typing import Any

@@ -7,8 +7,6 @@ A notebook shrinks a wide figure to fit, but lets a tall one scroll.  So a story
 and each node has a line of its own, in the order of time.  That leaves room for wide labels.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from fractions import Fraction

@@ -1,7 +1,5 @@
 """Extract what the plots over time need from a simulated run or a recorded history, and shade its faults."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple

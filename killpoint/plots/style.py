@@ -1,7 +1,5 @@
 """Colors and axes that the plots share.  The colors are from the Okabe-Ito palette, which color-blind readers can tell apart."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Plot the values for which a failure remains."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from typing import Any
 

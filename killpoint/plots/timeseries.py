@@ -1,7 +1,5 @@
 """Latency, throughput and availability over time.  As in Jepsen, color shows the outcome and shading shows the faults."""
 
-from __future__ import annotations
-
 from itertools import cycle
 from math import inf
 from typing import TYPE_CHECKING

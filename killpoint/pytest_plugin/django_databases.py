@@ -4,8 +4,6 @@ Those databases are outside the host.  The copy has the name in Django's setting
 It includes the uncommitted rows of `setUpTestData`.
 """
 
-from __future__ import annotations
-
 import sqlite3
 import tempfile
 from collections.abc import Iterator, Mapping

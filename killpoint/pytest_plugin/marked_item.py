@@ -1,7 +1,5 @@
 """Turn a marked pytest item into a scenario, and its result into the item's outcome.  PYTEST_DONT_REWRITE"""
 
-from __future__ import annotations
-
 import inspect
 import logging
 import os

@@ -1,7 +1,5 @@
 """Mask secrets in the reports of Killpoint's tests, before the terminal, JUnit XML and xdist get them."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator
 from dataclasses import is_dataclass

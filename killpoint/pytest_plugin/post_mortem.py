@@ -7,8 +7,6 @@ capturing therefore work as usual.
 The error must have the path of the schedule in `path`.  It may have the scenario class in `scenario`.
 """
 
-from __future__ import annotations
-
 import sys
 from copy import copy
 from pathlib import Path

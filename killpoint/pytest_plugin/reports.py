@@ -1,7 +1,5 @@
 """Add Killpoint's notes and failures to the report of a test."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import TYPE_CHECKING
 

@@ -7,8 +7,6 @@ test.  Orphans can therefore be found only with the list of all tests.  Test fil
 This module parses the files as plain JSON and imports nothing heavy, so it costs little in sessions that explore nothing.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Write the `killpoint` section at the end of a pytest session, from the properties that the plugin has put into each test's report."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING

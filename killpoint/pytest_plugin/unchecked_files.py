@@ -1,7 +1,5 @@
 """Name the saved schedules that no test of a session has checked.  One test cannot know that, because a file may belong to another."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Iterable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Name a state machine that pytest will never run."""
 
-from __future__ import annotations
-
 import ast
 import sys
 from pathlib import Path

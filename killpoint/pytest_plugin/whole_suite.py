@@ -4,8 +4,6 @@ A test that fails in a host in the usual order may be broken, or may need someth
 pytest runs such a test once more without the simulation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 

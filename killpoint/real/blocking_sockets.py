@@ -3,8 +3,6 @@
 Each host holds back what it sends over a cut link.  A stream waits for the link to heal, and a datagram is dropped.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import socket

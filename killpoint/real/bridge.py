@@ -3,8 +3,6 @@
 The transport and the control channel live in a trio loop.  Every call is passed to that loop, so they need no locks.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections import deque

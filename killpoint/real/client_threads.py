@@ -1,7 +1,5 @@
 """Run a client's plain and asyncio operations in threads of the supervisor."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import threading

@@ -1,7 +1,5 @@
 """The clients of a real run.  They are tasks in the supervisor, so one clock times all operations."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from functools import partial
 

@@ -4,8 +4,6 @@ A process cannot have its own system clock, so Python's wall-clock functions are
 and C libraries still see the true time.  The monotonic clock is unchanged.  Nothing is patched until a fault sets an offset.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from typing import Any

@@ -7,8 +7,6 @@ An injection point (boundary) costs one emptiness test while no fault is armed. 
 the supervisor has injected the fault, so a kill lands exactly there.
 """
 
-from __future__ import annotations
-
 import os
 import time
 import traceback

@@ -1,7 +1,5 @@
 """The messages that the supervisor sends to host processes."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

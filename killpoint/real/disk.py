@@ -4,8 +4,6 @@ Operations are blocking system calls, except that syncs run in a thread.  A sync
 running as they do in the simulator.  As on a simulated disk, a directory exists only while it contains a file.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """Direct access to a real host's files, for faults that corrupt them."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 __all__ = ["RealImage"]

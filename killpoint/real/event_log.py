@@ -4,8 +4,6 @@ Reports from processes arrive out of order, so each entry carries the time of it
 Until then, entries are identified by arrival number.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

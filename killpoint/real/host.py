@@ -4,8 +4,6 @@ Programs get the simulator's guarantees: sending does not block, bodies are copi
 is a trio checkpoint.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from random import Random

@@ -1,7 +1,5 @@
 """One process's view of which network links are cut."""
 
-from __future__ import annotations
-
 import trio
 
 __all__ = ["POLL", "LinkFilter"]

@@ -4,8 +4,6 @@ A host is `down`, `starting` (loading its program) or `up`.  All reports of a ki
 `kill` returns only after the process has died, so later events in the history really are later.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

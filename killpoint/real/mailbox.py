@@ -1,7 +1,5 @@
 """The messages of the `Host` protocol, for the hosts of real runs and of services."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 
 import trio

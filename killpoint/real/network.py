@@ -1,7 +1,5 @@
 """The supervisor's record of cut links.  Every process gets a copy, and its transport drops the affected messages."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from ..sim.net.cuts import Cuts, Link

@@ -4,8 +4,6 @@ The supervisor runs `python -m killpoint.real.process UP ORDERS`.  The arguments
 one for commands.  The process ends when its program ends, when it is killed, or when the supervisor exits.
 """
 
-from __future__ import annotations
-
 import asyncio
 import ctypes
 import inspect

@@ -5,8 +5,6 @@ verdicts.  Times are real seconds, so a schedule does not determine the run, and
 end, when the order of all events is known.
 """
 
-from __future__ import annotations
-
 import inspect
 import secrets
 import socket

@@ -1,7 +1,5 @@
 """Run a scenario's set-ups before time 0 of a real run.  Like clients, they run in the supervisor."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import time

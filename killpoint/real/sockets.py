@@ -8,8 +8,6 @@ connection to another host.  Trio sockets also respect partitions: while a link 
 datagrams are dropped.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import secrets

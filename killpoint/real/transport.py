@@ -4,8 +4,6 @@
 down, or the queue is full.  Cuts are applied here because kernel packet filtering needs root and would affect other programs.
 """
 
-from __future__ import annotations
-
 import hmac
 from collections.abc import Callable, Mapping
 from contextlib import suppress

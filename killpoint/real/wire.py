@@ -5,8 +5,6 @@ can run code, so a TCP connection must first present the run's secret, which onl
 kill is dropped.
 """
 
-from __future__ import annotations
-
 import pickle
 from collections.abc import Iterator
 from socket import socket

@@ -4,8 +4,6 @@ A fault with `for_real` set runs the same code as in the simulator, because both
 drift, have no effect here, and their outcome reports that.
 """
 
-from __future__ import annotations
-
 import signal
 import time
 from collections.abc import Callable, Mapping

@@ -3,8 +3,6 @@
 Only text for readers changes.  Schedules keep the file's name, which follows from the cell's source and not from the order of execution.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 

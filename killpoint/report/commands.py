@@ -3,8 +3,6 @@
 A shell command would start another process there, which lacks the classes that cells have defined.
 """
 
-from __future__ import annotations
-
 import shlex
 import sys
 from pathlib import Path

@@ -6,8 +6,6 @@ the later events are aligned by content alone, with `difflib`.
 Cost: one pass over both traces, and at worst quadratic time in `WINDOW`.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from difflib import SequenceMatcher

@@ -1,7 +1,5 @@
 """Word the doubts of a search in the same way for the command line and for pytest."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection, Iterable

@@ -4,8 +4,6 @@ A run can produce any data, such as control characters, lone surrogates or a meg
 valid UTF-8 with a bounded length and masked secrets.  The caller escapes it for HTML.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import cast
 

@@ -1,7 +1,5 @@
 """Describe the exceptions that did not end a program.  The counts are keyed by `Handling`, and then by `label_error`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 
 from ..properties._support.phrases import join_first

@@ -5,8 +5,6 @@ the hosts' own observations and the effects of faults.  A partition concerns sev
 their two sides and their direction.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 import msgspec

@@ -1,7 +1,5 @@
 """Encode a report as JSON, whatever text the programs have put into it."""
 
-from __future__ import annotations
-
 import re
 from typing import Literal
 

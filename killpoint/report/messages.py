@@ -16,8 +16,6 @@ A body without a type name, such as a number, is labelled as the reply to the la
 unless a client has sent it.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from operator import ne

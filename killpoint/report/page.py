@@ -3,8 +3,6 @@
 Data from a run never becomes markup.  Strings are escaped, embedded JSON contains no `<`, and scripts insert only text nodes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import cache
 from html import escape

@@ -4,8 +4,6 @@ The forms are tried in this order: MQTT, HTTP/1, the Redis protocol, JSON, Messa
 Other data is shown in hexadecimal.  A pickle is only scanned for its strings and numbers, and never loaded.
 """
 
-from __future__ import annotations
-
 import json
 import pickletools
 import re

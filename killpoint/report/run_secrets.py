@@ -1,7 +1,5 @@
 """Find the secrets of a run before it is reported.  A report may show a token alone, and leave out the header that names it."""
 
-from __future__ import annotations
-
 import os
 from itertools import islice
 

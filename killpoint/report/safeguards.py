@@ -1,7 +1,5 @@
 """The report of `killpoint safeguards`.  Safeguards with the same remedy are listed together, because one change often covers them all."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from enum import StrEnum
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Label TCP segments and UDP datagrams by their content."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 

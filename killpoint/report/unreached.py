@@ -1,7 +1,5 @@
 """Describe the hosts that tried to reach each other through loopback addresses, and never could."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from ..sim.base.doubts import Doubt, Severity

@@ -1,7 +1,5 @@
 """Look for secrets inside values.  It reads the objects, so the result does not depend on how a file or a view encodes them."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterator, Sequence
 from contextlib import suppress

@@ -3,8 +3,6 @@
 This module does not import the simulator, which halves the start-up time of `killpoint check`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace

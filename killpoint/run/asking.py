@@ -1,7 +1,5 @@
 """Check a question as a user wrote it, and answer it.  `Run.ask` and `killpoint ask` share this."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace

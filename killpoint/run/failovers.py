@@ -5,8 +5,6 @@ the hosts, or gives up the role.  It ends when a host takes the role.  If the le
 role, there was no failover.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 

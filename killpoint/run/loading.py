@@ -1,7 +1,5 @@
 """`killpoint.load`: open a schedule or the results of a search."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

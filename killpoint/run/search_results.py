@@ -1,7 +1,5 @@
 """Open the results of a search, and replay its failures."""
 
-from __future__ import annotations
-
 from html import escape
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The tables of one run: operations, faults, verdicts and trace.  Times are in virtual seconds."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from ..debugging.sources import RunEvent

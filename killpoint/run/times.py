@@ -1,7 +1,5 @@
 """Convert the times that users copy from a listing to virtual seconds."""
 
-from __future__ import annotations
-
 import re
 from math import isfinite
 

@@ -1,7 +1,5 @@
 """Derive a schedule from a run's own, with a fault removed or changed or with other settings, and run it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import product
 from math import isnan

@@ -1,7 +1,5 @@
 """Show a run as a diagram or as a story, in a terminal or a notebook."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from html import escape
 from pathlib import Path

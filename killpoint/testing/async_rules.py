@@ -6,8 +6,6 @@ and waits.  The test then makes the call as a plain rule would, and a replay of 
 All coroutines of a run share one host, so that a connection can last from one rule to the next.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine
 from dataclasses import dataclass
 from inspect import CORO_CREATED, getcoroutinestate, iscoroutinefunction

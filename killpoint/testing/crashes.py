@@ -4,8 +4,6 @@ The sweep runs as `killpoint crashes` in a process of its own.  It forks at ever
 and the modules that the tests have imported must not carry state into it.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

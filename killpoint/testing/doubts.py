@@ -1,7 +1,5 @@
 """Hand the doubts of a test to the pytest plugin, and decide whether they fail the test."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Sequence
 

@@ -1,7 +1,5 @@
 """The exceptions with which a Killpoint test fails, and its warning."""
 
-from __future__ import annotations
-
 import unittest
 import warnings
 from pathlib import Path

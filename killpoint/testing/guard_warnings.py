@@ -1,7 +1,5 @@
 """Warn in a test if the kernel cannot confine the apps that are process hosts."""
 
-from __future__ import annotations
-
 from ..explore.campaign.preflight import list_guard_warnings
 from ..sim.scenario import Scenario
 from .errors import warn_without_failing

@@ -1,7 +1,5 @@
 """Apply the project's warning filters to the warnings of a marked test.  A run ignores them, so that it replays outside pytest."""
 
-from __future__ import annotations
-
 import sys
 import warnings
 from collections.abc import Iterable

@@ -5,8 +5,6 @@ Such threads get virtual time to finish, which passes at once.  So a watchdog ca
 pass without them, and fail with them again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable
 
 from ..explore.marked.leftovers import restore

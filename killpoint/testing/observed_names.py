@@ -1,7 +1,5 @@
 """Notice a `Cluster.find` that matches no host.  A script then skips its fault, and "at most one leader" can never fail."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 
 from ..explore.inspection.conditions import is_mentioned

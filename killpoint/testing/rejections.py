@@ -1,7 +1,5 @@
 """Raise a rejection again in the script or the rule that made the call."""
 
-from __future__ import annotations
-
 from ..sim.scenario import Failed, Unknown
 
 __all__ = ["describe_uncaught", "mark_rejection"]

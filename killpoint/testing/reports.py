@@ -1,7 +1,5 @@
 """Turn a failing run into the exception that fails a test."""
 
-from __future__ import annotations
-
 import shlex
 import time
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """The Hypothesis strategy that draws numbered schedules, for `strategies.schedules` and the state machines."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from random import Random
 from typing import Any

@@ -1,7 +1,5 @@
 """Report the doubts of a scripted run.  A script tests one story, so what it has not tried does not fail it."""
 
-from __future__ import annotations
-
 import warnings
 from collections.abc import Collection
 

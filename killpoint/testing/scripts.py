@@ -1,7 +1,5 @@
 """Save the schedules of failed `Cluster` scripts."""
 
-from __future__ import annotations
-
 import sys
 from binascii import crc32
 from pathlib import Path

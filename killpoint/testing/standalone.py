@@ -1,7 +1,5 @@
 """Do the plugin's reporting for a machine that runs without pytest: in a notebook, a script or unittest."""
 
-from __future__ import annotations
-
 import os
 from contextlib import ExitStack
 from dataclasses import replace

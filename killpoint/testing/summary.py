@@ -1,7 +1,5 @@
 """Word the summary of passing tests from their notes, in the same way with and without pytest."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 

@@ -4,8 +4,6 @@ The operations `claim`, `rotate` and `revoke` read the cluster's state back and 
 check one completed call at a time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import NamedTuple

@@ -6,8 +6,6 @@ Raft answers a repeated session with its first result, whatever the command is. 
 distinguishes one request from another.  Otherwise a different request would be acknowledged but never applied.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import Protocol
 

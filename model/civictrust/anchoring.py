@@ -4,8 +4,6 @@ The leader submits unanchored documents, waits for their receipts and records th
 the next leader starts over.  Resubmitting a document gives the same leaf.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 
 import trio

@@ -4,8 +4,6 @@ Every node should store every document in the ledger.  Issuing waits only for a 
 damaged copy fetches the document from its peers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from typing import cast

@@ -8,8 +8,6 @@ the order in which the nodes applied entries.  The past of a ledger is narrower 
 - It includes the past of the same entry on every other node, because a node that starts from a snapshot never applies the revocation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from itertools import pairwise

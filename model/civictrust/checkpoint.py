@@ -11,8 +11,6 @@ anchored, needs the running cluster.  Revocations are stored a second time outsi
 have the right hash.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from hashlib import sha256
 from io import SEEK_END

@@ -4,8 +4,6 @@ A document is safe once a majority of nodes has it on disk, so callers wait only
 every live node eventually has every document.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import trio

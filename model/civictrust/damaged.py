@@ -5,8 +5,6 @@ files and joins as a new member.  It then receives the log and fetches missing d
 resumes after a restart.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 import trio

@@ -3,8 +3,6 @@
 The node discards its in-memory state, because it cannot know how much of it is durable.  Its peers treat it as down meanwhile.
 """
 
-from __future__ import annotations
-
 import errno
 
 import trio

@@ -13,8 +13,6 @@ digests.
 `canonical_text` strictly parses a user's JSON object and returns the text to use as a document's subject.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Hashable
 from decimal import Decimal, InvalidOperation

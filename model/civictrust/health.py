@@ -13,8 +13,6 @@ mode          meaning
 ============  ===================================================================================================
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress

@@ -6,8 +6,6 @@ open intents.
 Concurrent tasks share one frame and one fsync.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from math import inf
 

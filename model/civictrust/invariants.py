@@ -4,8 +4,6 @@ Some check the nodes' observations during the run.  Others check the inventory t
 `causality.py`, `proofs.py` and `acknowledgements.py`.  Cost: a few dictionary look-ups per event.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import ClassVar, NamedTuple, cast
 

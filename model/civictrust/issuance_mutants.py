@@ -1,7 +1,5 @@
 """Planted bugs in issuing, keys, snapshots and the transparency log.  See `mutants.py` for the conventions and the other bugs."""
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 import msgspec

@@ -8,8 +8,6 @@ with their secrets *sealed*, that is, encrypted with another key derived from th
 reveal no secrets.  Public keys allow offline guessing of the passphrase, so a real installation needs at least 128 random bits.
 """
 
-from __future__ import annotations
-
 import hmac
 from collections.abc import Mapping
 from functools import lru_cache

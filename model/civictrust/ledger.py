@@ -37,8 +37,6 @@ never decreases.  The end of an overlap or the time of a theft maps to the first
 proposes `clock` when its clock passes `next_deadline()`.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Mapping
 from hashlib import blake2b

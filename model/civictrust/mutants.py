@@ -5,8 +5,6 @@ and ends with the minimal trigger: the number of actions in the shortest known s
 measures the work until a search finds each bug.
 """
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 import msgspec

@@ -27,8 +27,6 @@ reply                              meaning
 =================================  ==================================================================================
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from itertools import zip_longest

@@ -6,8 +6,6 @@ The scenario controls them with messages:
 - The operator receives `("revoke", issuer, seconds ago)`, `("add", name)` and `("remove", name)`.
 """
 
-from __future__ import annotations
-
 from typing import cast
 
 import trio

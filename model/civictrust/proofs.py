@@ -1,7 +1,5 @@
 """Properties of the documents' verdicts and receipts at the end of a run."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import ClassVar, NamedTuple
 

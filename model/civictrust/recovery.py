@@ -11,8 +11,6 @@ Both policies decide through the log, because a crashed leader's proposal may st
 repeatedly and on several nodes at once, and it can itself be killed at any point.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import Protocol
 

@@ -1,7 +1,5 @@
 """The CivicTrust scenario: three nodes issue documents under crashes, partitions and key theft."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from hashlib import sha256
 from math import inf

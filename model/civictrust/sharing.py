@@ -1,7 +1,5 @@
 """Group commit: concurrent tasks share one disk sync."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 
 import trio

@@ -7,8 +7,6 @@ A file is written under a temporary name, synced and renamed, and then its direc
 under a final name.  Reads check the content against the digest.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress

@@ -12,8 +12,6 @@ version 1 commands (see `reactivate_latest_key`).  A key added after all others 
 timeline has no gaps.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from enum import StrEnum
 

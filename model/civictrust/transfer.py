@@ -6,8 +6,6 @@ Documents share a connection with Raft's heartbeats, so a reply must not occupy 
 document.  A timeout loses only one piece.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from math import inf

@@ -20,8 +20,6 @@ of an earlier registrar is therefore accepted only for an *endorsed* document, w
 register never affects another bundle.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 

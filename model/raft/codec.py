@@ -4,8 +4,6 @@ Each message is encoded separately, with its kind but no version.  All members m
 Stored data (logs and snapshots) is versioned.
 """
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import msgspec

@@ -1,7 +1,5 @@
 """Configuration that all hosts of a Raft cluster share."""
 
-from __future__ import annotations
-
 import msgspec
 
 __all__ = ["SNAPSHOT_CHUNK", "Config"]

@@ -17,8 +17,6 @@ control and conflict hints follow etcd.
 Cost: a heartbeat and its reply take 2.5 microseconds in total (leader, follower, leader).  An entry costs one hash per host.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from random import Random
 

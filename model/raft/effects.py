@@ -3,8 +3,6 @@
 Safety depends on the order: `persist` must be durable before any other effect is performed.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from .messages import Entry, RaftMessage

@@ -3,8 +3,6 @@
 Commands are encoded separately, so that a state machine whose commands are structs can supply its own encoder and decoder.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import msgspec

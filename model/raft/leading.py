@@ -4,8 +4,6 @@ A joining host first catches up without counting towards a majority, so the clus
 A removed host keeps receiving the log until it has the entry that removed it.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Sequence
 from random import Random

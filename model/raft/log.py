@@ -7,8 +7,6 @@ A compacted log starts after its **base**, the last entry that was discarded.  T
 not change later hashes.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterable
 from hashlib import blake2b

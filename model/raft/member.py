@@ -1,7 +1,5 @@
 """The state that a Raft member has in every role: term, vote, log, membership, snapshot and pending effects."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from random import Random
 

@@ -6,8 +6,6 @@ A membership change is an entry whose command is a `Members`.  It takes effect a
 Hosts are added or removed one at a time.  Every old majority then overlaps every new majority, so a term cannot have two leaders.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import msgspec

@@ -3,8 +3,6 @@
 All are frozen and hashable, and encode as arrays.  The transport supplies the sender's name.  A heartbeat is an `Append` without entries.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from ...properties.history import Value

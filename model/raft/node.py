@@ -31,8 +31,6 @@ The kill points of a batch are, in order: raft-before-persist, raft-after-persis
 observed but not sent), raft-after-send, raft-before-restore and raft-before-apply (once per entry).
 """
 
-from __future__ import annotations
-
 import trio
 
 from ...properties.history import Value

@@ -3,8 +3,6 @@
 This is the base class of `RaftNode`.  The public interface is in `node`.
 """
 
-from __future__ import annotations
-
 from math import inf
 
 import trio

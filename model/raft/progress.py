@@ -4,8 +4,6 @@ While **replicating**, the leader sends entries without waiting for replies.  Af
 time until the follower accepts one.  A follower that needs compacted entries is probed with snapshot chunks.
 """
 
-from __future__ import annotations
-
 from .transfer import Outgoing
 
 __all__ = ["Progress"]

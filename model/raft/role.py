@@ -1,7 +1,5 @@
 """The roles of a Raft member."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 __all__ = ["Role"]

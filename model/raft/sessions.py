@@ -7,8 +7,6 @@ from the log and included in snapshots.
 Cost: one table entry per request, kept forever.  Retries can therefore arrive in any order, and clients need not acknowledge answers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import msgspec

@@ -9,8 +9,6 @@ The encoding is the same on disk, on the network and in a backup::
 A snapshot includes the session table.  Otherwise a request retried after compaction would take effect twice.
 """
 
-from __future__ import annotations
-
 import struct
 from zlib import crc32
 

@@ -1,7 +1,5 @@
 """The protocols that an application's state machine implements."""
 
-from __future__ import annotations
-
 from typing import Protocol, runtime_checkable
 
 from ...properties.history import Value

@@ -4,8 +4,6 @@ A timer may expire at any moment, and a message may be delayed arbitrarily.  Eac
 and their transitions are cached, so a cluster step costs a few microseconds.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterator
 from functools import cache

@@ -10,8 +10,6 @@ repeats the second step.  A log that was never compacted is read without looking
 Each rule is a small method, so that a mutant can override it.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from ...sim.host import Disk

@@ -1,7 +1,5 @@
 """Chunked transfer of a snapshot from the leader to a follower.  Each chunk is acknowledged before the next is sent."""
 
-from __future__ import annotations
-
 from .messages import InstallSnapshot
 
 __all__ = ["Incoming", "Outgoing"]

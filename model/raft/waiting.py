@@ -1,7 +1,5 @@
 """Results and errors for tasks that wait on a Raft member."""
 
-from __future__ import annotations
-
 import msgspec
 import trio
 

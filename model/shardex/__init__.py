@@ -12,8 +12,6 @@ Read `index` first, which describes the files and the order in which they are wr
 needs numpy, from the extra `shardex`.
 """
 
-from __future__ import annotations
-
 from importlib import import_module
 from typing import TYPE_CHECKING
 

@@ -3,8 +3,6 @@
 The number of live pending postings is not enough: updates of the same postings and removals lengthen the log without raising it.
 """
 
-from __future__ import annotations
-
 from .search import View
 from .settings import Config
 

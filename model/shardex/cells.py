@@ -5,8 +5,6 @@ cells.  That gives better recall than reading whole shards with as many vectors,
 another shard.  This is the inverted file of Jégou et al. (2011), without compression.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING, NamedTuple

@@ -1,7 +1,5 @@
 """Apply a transaction to a view in memory.  The result is a new view, and the old one is unchanged."""
 
-from __future__ import annotations
-
 import numpy as np
 from numpy.typing import NDArray
 

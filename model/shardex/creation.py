@@ -4,8 +4,6 @@ The order is the lock, the log's end mark, the shards, and the manifest.  There 
 postings or no index.  An end mark without a segment shows that the other files are left from such a crash, and may be replaced.
 """
 
-from __future__ import annotations
-
 import re
 from contextlib import closing
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The exceptions of Shardex."""
 
-from __future__ import annotations
-
 __all__ = ["BusyError", "DamageError", "DirectoryError", "InputError", "ShardexError", "StorageError", "UnknownOutcomeError"]
 
 

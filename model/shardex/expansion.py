@@ -1,7 +1,5 @@
 """Limit how far a compressed input may expand, so that a small file cannot cost hours or all memory."""
 
-from __future__ import annotations
-
 import io
 from pathlib import Path
 from typing import IO, Any

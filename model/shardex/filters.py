@@ -3,8 +3,6 @@
 A filter has no false negatives.  Double hashing (Kirsch and Mitzenmacher, 2006) derives all bit positions from two hashes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import numpy as np

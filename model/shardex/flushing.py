@@ -1,7 +1,5 @@
 """Write a view's postings to shard files, and build the manifest that lists them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path

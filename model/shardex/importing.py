@@ -8,8 +8,6 @@
 Missing ids are never guessed.  Rows without ids are numbered only if the caller gives the first number.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -17,8 +17,6 @@ transactions after the manifest's last one.
 All calls block.  Each rule is a small method, so that a planted bug can override it.
 """
 
-from __future__ import annotations
-
 import errno
 import logging
 import os

@@ -17,8 +17,6 @@ and the start of a posting encodes its version.  A `Look` is the result of a sea
 arguments and results.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from hashlib import blake2b

@@ -1,7 +1,5 @@
 """Read JSON values from a file one at a time: JSON Lines, values over several lines, or the elements of one array."""
 
-from __future__ import annotations
-
 import gzip
 import io
 import json

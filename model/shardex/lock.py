@@ -4,8 +4,6 @@ The owner writes its activity into the file `lock`, and clears it on a clean exi
 indicates a crash.
 """
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Compare the log of an index with its manifest and its end mark.  Opening, recovering and verifying all use these checks."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from ..wal.end_mark import EndMark

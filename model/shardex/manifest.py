@@ -5,8 +5,6 @@ older manifest needs are removed only after both are durable.  Each file therefo
 one loses nothing.
 """
 
-from __future__ import annotations
-
 import struct
 from pathlib import Path
 from zlib import crc32

@@ -4,8 +4,6 @@ Each bug subclasses a part of the index, so the index itself has no switches for
 minimal trigger, which is the shortest schedule known to expose it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 from typing import ClassVar

@@ -1,7 +1,5 @@
 """Show names and messages on a terminal so that they cannot pass for other output."""
 
-from __future__ import annotations
-
 import json
 
 __all__ = ["escape", "quote_name", "unquote_name"]

@@ -1,7 +1,5 @@
 """Read `.npy` and `.npz` files in portions.  `numpy.load` would hold a second copy of all vectors in memory."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import zipfile

@@ -7,8 +7,6 @@ another shard, so the process repeats for a few rounds.  No shard ever ends abov
 Postings are moved by number and not copied, and existing shards are loaded one at a time, so placement needs little extra memory.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Several tables of postings under one numbering, without copying them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import Any
 

@@ -6,8 +6,6 @@ replaces the posting, so retrying an unanswered request creates no duplicate.
 Vectors are normalized to length 1, so a dot product is a cosine.  A zero vector has no direction, and is rejected.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from itertools import islice
 from typing import Any, NamedTuple, Self

@@ -7,8 +7,6 @@ Recovery can be killed at any point and run again.  It drops no data before it h
 flush.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path

@@ -3,8 +3,6 @@
 A replay writes only copies of damaged files, so it can be interrupted and repeated safely.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Iterable
 from pathlib import Path

@@ -12,8 +12,6 @@ is a hash of the posting's document and start.  A search requests all postings, 
 returns a `Look`.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress

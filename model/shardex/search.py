@@ -4,8 +4,6 @@ A **view** is an immutable snapshot of an index.  The writer builds a new view a
 threads therefore never wait, and never see half a transaction.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Settings of an index.  They are stored with it when it is created, and do not change afterwards."""
 
-from __future__ import annotations
-
 import msgspec
 
 from .errors import InputError

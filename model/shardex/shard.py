@@ -10,8 +10,6 @@ Each section is read and checked on first use.  A search reads the vectors of on
 and document ids.
 """
 
-from __future__ import annotations
-
 import os
 import struct
 from collections.abc import Sequence

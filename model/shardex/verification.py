@@ -1,7 +1,5 @@
 """Check every file of an index without changing or locking it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -7,8 +7,6 @@ Other clients read the values through the public messages, in which numbers are 
 values that are clearly within those limits.  All other values are checked in full.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import Any

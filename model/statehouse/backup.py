@@ -10,8 +10,6 @@ and relies on an order instead:
 The result has the commits that a kill during the backup could have left.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Callable

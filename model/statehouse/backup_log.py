@@ -1,7 +1,5 @@
 """Copy the archives and the log of an `EventLog` while its daemon writes, compacts and trims."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Sequence
 from contextlib import suppress

@@ -25,8 +25,6 @@ transaction rejects writes, and an exception in its `async with` block does not 
 transaction does not expire, and survives a restart of the daemon.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Mapping
 from contextlib import aclosing, suppress
 from dataclasses import dataclass

@@ -7,8 +7,6 @@ exits.  `--init` creates the store, which no start does.  `--back-up` copies the
 Exit codes: 0 for a clean shutdown, 1 for a failure while running, 3 for unusable settings or an unusable directory.
 """
 
-from __future__ import annotations
-
 import argparse
 import atexit
 import os

@@ -5,8 +5,6 @@ public client in the same process.  Such code also demands a runtime as new as i
 `statehouse.proto` and with grpcio's descriptors of the two standard services.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 

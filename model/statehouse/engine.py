@@ -22,8 +22,6 @@ committing and fails all waiting commits.  Its owner must exit, and the next sta
 Each rule is a small method, so that a planted bug can override it.
 """
 
-from __future__ import annotations
-
 import time
 import uuid
 from collections.abc import AsyncGenerator, Callable

@@ -4,8 +4,6 @@ Each log record is one transaction.  An archive has three records in the frames 
 the transactions.  All are MessagePack, and the last two are compressed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from compression import zstd
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Track whether commits fail, and log that at a bounded rate.  Callers pass the time, in seconds of a monotonic clock."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from math import inf
 

@@ -1,7 +1,5 @@
 """Parse `host:port` addresses."""
 
-from __future__ import annotations
-
 __all__ = ["AddressError", "split_address"]
 
 

@@ -4,8 +4,6 @@ Concurrent calls use separate connections.  That way no background task has to r
 answers no ping, so the server drops it in the end.  `is_stale` finds such a connection before it is used again.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import socket

@@ -1,7 +1,5 @@
 """The standard service `grpc.health.v1.Health`, which load balancers and Kubernetes probes call."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 
 import trio

@@ -10,8 +10,6 @@ back to the peer without waiting for the caller.  The caller must limit its own 
 **Errors** follow the RFC.  A stream error resets the stream.  A connection error sends GOAWAY and sets `over`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The standard service `ServerReflection`, from which tools such as `grpcurl` learn the daemon's methods and messages."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any
 

@@ -14,8 +14,6 @@ and other clients are unaffected.  A silent client is pinged.
 The server uses non-blocking sockets directly, and trio only waits for readiness.  Any task can therefore write a response immediately.
 """
 
-from __future__ import annotations
-
 import errno
 import socket
 from collections.abc import AsyncGenerator, Callable, Mapping, Sequence

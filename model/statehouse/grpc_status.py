@@ -1,7 +1,5 @@
 """The gRPC layer on top of HTTP/2: status trailers, deadlines and message framing."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from enum import IntEnum

@@ -1,7 +1,5 @@
 """The names of the files in `history/`, and the choice of those that make up the history."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from pathlib import Path

@@ -18,8 +18,6 @@ In addition:
 Each transaction writes a unique number, so a value identifies its writer.  `scenario.py` defines the operations' arguments and results.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import pairwise

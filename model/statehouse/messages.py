@@ -3,8 +3,6 @@
 `statehouse.proto` describes the wire format, and `values` converts the JSON objects.  Equal messages give equal bytes in every process.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, fields
 from typing import Any, NamedTuple

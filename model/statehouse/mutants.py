@@ -5,8 +5,6 @@ minimal trigger, which is the shortest schedule known to expose it.  Most bugs a
 `storage` is `log`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from typing import Any, ClassVar

@@ -9,8 +9,6 @@ distinguishes three endings:
   damage if frames may be missing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import chain
 from pathlib import Path

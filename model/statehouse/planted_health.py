@@ -1,7 +1,5 @@
 """`statehoused` with a planted bug in its health, which the argument names.  `examples/bundled/statehouse_health.py` finds each."""
 
-from __future__ import annotations
-
 import os
 import sys
 from functools import partial

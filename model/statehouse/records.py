@@ -10,8 +10,6 @@ The structs use `gc=False`, because they form no cycles and recovery creates hun
 intact but do not belong together.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, NamedTuple

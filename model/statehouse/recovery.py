@@ -9,8 +9,6 @@
 Only the storage's own repairs modify stored data, so an interrupted start can be repeated.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import re

@@ -7,8 +7,6 @@ The host runs the real daemon under its supervisor.  The engine is a subclass th
 log has small segments, so that a full disk has an effect within a few commits.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any, ClassVar, Self

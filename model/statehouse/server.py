@@ -5,8 +5,6 @@ error.  `statehouse-commit-ts` is the result of a transaction that was already c
 get it.
 """
 
-from __future__ import annotations
-
 import socket
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import aclosing

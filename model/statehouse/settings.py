@@ -1,7 +1,5 @@
 """The daemon's settings, which come from environment variables."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 import msgspec

@@ -1,7 +1,5 @@
 """Run two replays over one connection, as threads of the public client do.  The client for trio has a connection for each call."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 import trio

@@ -1,7 +1,5 @@
 """Split the members of a large JSON object into batches, because msgspec has no incremental decoder."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator
 

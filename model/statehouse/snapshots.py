@@ -14,8 +14,6 @@ The latest two snapshots are kept.  An unreadable snapshot costs only time: reco
 Retention therefore keeps the history after the previous one, and counts only snapshots whose checksum is right.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import re

@@ -5,8 +5,6 @@ builds from the latest snapshot and the later transactions.  All methods block. 
 from one thread at a time.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 from collections.abc import Iterator, Sequence

@@ -14,8 +14,6 @@ Ten small archives are merged into one.  Each compaction removes the archives th
 Each rule is a small method, so that a planted bug can override it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from itertools import islice

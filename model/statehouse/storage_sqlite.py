@@ -13,8 +13,6 @@ table `trimmed` for the ids of the newest deleted transactions.  The row of each
 version can be distinguished from a lost row.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 from array import array

@@ -9,8 +9,6 @@ for a real process.  In a simulated host, the service is the daemon's own functi
 A service that exceeds its memory limit is cancelled and restarted.  A real process is killed without a chance to clean up.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -16,8 +16,6 @@ leaves the transaction unchanged.
 Nothing here blocks or reads a clock.  Callers pass the time, in seconds of a monotonic clock.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from heapq import heappop, heappush

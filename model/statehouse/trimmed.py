@@ -7,8 +7,6 @@ The content is one frame of `wal.framing`, with a MessagePack `_Content`.  The i
 newest run again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 import msgspec

@@ -6,8 +6,6 @@ The library keeps a map in an order that differs from process to process.  On th
 so `ORDERED_POOL` declares the keys of a `Struct` that way.  Keys keep their order, and a simulated run is the same in every process.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from copy import deepcopy
 from math import inf, isfinite

@@ -4,8 +4,6 @@ A checkpoint is a signed note with one line each for the log's name (its origin)
 extensions, which are preserved but not interpreted.
 """
 
-from __future__ import annotations
-
 from base64 import b64encode
 
 import msgspec

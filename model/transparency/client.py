@@ -1,7 +1,5 @@
 """The transparency log's client.  If the log is down, calls return False or partial results instead of raising."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import trio

@@ -5,8 +5,6 @@ It may repeat the latest observation after a restart.  Observations from all hos
 different trees are detected.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from ...properties.history import Event, Observe

@@ -20,8 +20,6 @@ The setting `log_interval` is the delay between a submission and its checkpoint,
 Each rule is a small method, so that a mutant can override it.
 """
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Sequence
 

@@ -7,8 +7,6 @@ on the right edge are computed on demand.
 Cost: two hashes per append on average, O(log n) hashes per root or proof, and 64 bytes of memory per leaf.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from hashlib import sha256
 

@@ -7,8 +7,6 @@ Ed25519 (RFC 8032) is deterministic, so signing the same text twice gives the sa
 receipts share one note.
 """
 
-from __future__ import annotations
-
 import re
 from base64 import b64decode, b64encode
 from binascii import Error as Base64Error

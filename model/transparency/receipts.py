@@ -4,8 +4,6 @@ A receipt holds the digest, its leaf index, an inclusion proof and a signed chec
 https://c2sp.org/tlog-proof, with the version on the first line and the digest as extra data.
 """
 
-from __future__ import annotations
-
 from base64 import b64encode
 
 import msgspec

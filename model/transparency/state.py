@@ -11,8 +11,6 @@ A receipt uses the first checkpoint that covers its digest.  All checkpoints are
 Cost: about 230 bytes of memory per leaf.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterable
 

@@ -10,8 +10,6 @@ Format, 32 bytes in little endian: b"KWE" and the version (1); a CRC-32 of the r
 in 8 bytes each.  It is overwritten in place, which needs no free space.  A mark that cannot be decoded counts as absent.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import struct

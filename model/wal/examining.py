@@ -1,7 +1,5 @@
 """Check all segments of a log against each other and against its end mark.  Nothing here changes a file."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple

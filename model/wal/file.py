@@ -10,8 +10,6 @@ fsync may have marked their pages clean.  The caller will act on these records, 
 Earlier versions wrote the frames of `framing`, one per fsync.  Such a file is converted when it is opened.
 """
 
-from __future__ import annotations
-
 import errno
 import re
 from collections.abc import AsyncIterator, Iterable, Sequence

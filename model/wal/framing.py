@@ -26,8 +26,6 @@ Prior art: LevelDB's log format, SQLite's WAL (salted, chained checksums), etcd'
 Cost: `scan` makes one pass over the bytes.  After a bad frame it visits only occurrences of the magic.
 """
 
-from __future__ import annotations
-
 import struct
 from enum import StrEnum
 from typing import BinaryIO

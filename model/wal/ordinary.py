@@ -3,8 +3,6 @@
 All functions block.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 from collections.abc import Iterable, Sequence

@@ -1,7 +1,5 @@
 """Logs with planted bugs, shared by the systems that use `SegmentedLog`."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from .end_mark import LogEnd

@@ -3,8 +3,6 @@
 Nothing here changes a file, so a log can be read while another process writes to it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Generator, Iterable
 from itertools import pairwise

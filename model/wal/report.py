@@ -1,7 +1,5 @@
 """Reports and errors that describe the damage in a log."""
 
-from __future__ import annotations
-
 from typing import Self
 
 import msgspec

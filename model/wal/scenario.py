@@ -1,7 +1,5 @@
 """A fault that deletes a file, for the scenarios of systems that use a log."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import ClassVar
 

@@ -31,8 +31,6 @@ Version 1 (see `framing`) has one frame per fsync and no epoch.
 Prior art: LevelDB's log, RocksDB's recycled log, and SQLite's WAL, whose salts correspond to the epoch.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Generator, Sequence
 from enum import StrEnum

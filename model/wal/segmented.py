@@ -21,8 +21,6 @@ Each rule is a small method, so that a planted bug can override it.
 All methods block, and must be called from one thread at a time.  The caller must keep other processes from opening the same log.
 """
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress

@@ -3,8 +3,6 @@
 The object between the two may never be in a variable, as in `word = json.load(file)["password"]`.  Then only the source links them.
 """
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Look for secrets in the content of a file that cannot be masked, because masking would change its meaning."""
 
-from __future__ import annotations
-
 import os
 from base64 import b64encode
 from collections.abc import Iterable

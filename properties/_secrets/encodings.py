@@ -3,8 +3,6 @@
 A part may have lost its start, or follow a word without a gap.  Each part is therefore decoded at every alignment.
 """
 
-from __future__ import annotations
-
 import re
 from binascii import a2b_base64
 from collections.abc import Iterator

@@ -7,8 +7,6 @@ Only text for readers is masked: no run or verdict may depend on the result.  A 
 Python code of the standard library, at which threads could switch.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from binascii import b2a_base64

@@ -1,7 +1,5 @@
 """Recognize secrets by their names and their forms.  `masking.py` remembers and replaces them."""
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Iterator, Sequence

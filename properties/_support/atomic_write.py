@@ -5,8 +5,6 @@ intact.  Pipes and devices, such as `/dev/stdout`, are written directly, because
 and its target is replaced.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Say how two long values differ, because their shortened forms may look the same."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 

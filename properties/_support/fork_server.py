@@ -4,8 +4,6 @@ The server is a fork that only waits.  For each call it forks a child, which run
 another.  Each call has its own connection, so threads and forked workers can share one server.
 """
 
-from __future__ import annotations
-
 import gc
 import io
 import os

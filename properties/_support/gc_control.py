@@ -4,8 +4,6 @@ A history holds millions of immutable values.  They cannot form cycles, but each
 collection takes a third of the time to read and check a history.
 """
 
-from __future__ import annotations
-
 import gc
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -5,8 +5,6 @@ enforce a time limit sets `check_watcher.listener` and reads the clock itself.  
 `explore/campaign/check_timeout.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from types import TracebackType

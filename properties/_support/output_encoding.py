@@ -1,7 +1,5 @@
 """Keep a command from failing on text that its locale cannot show."""
 
-from __future__ import annotations
-
 import io
 import sys
 

@@ -3,8 +3,6 @@
 Scanning the installed packages takes tens of milliseconds, so callers do it only for listings and for names that are not built in.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 from functools import cache

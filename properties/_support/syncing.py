@@ -3,8 +3,6 @@
 On macOS, `fsync` only hands the data to the drive, whose cache a power loss can erase.  `F_FULLFSYNC` also flushes that cache.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 from pathlib import Path

@@ -4,8 +4,6 @@ Times that are shown together get six or nine decimals if that is needed to dist
 counters instead of times.  Its operations are then shown with event indices: `#3 .. #4`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 
 from ..history import Operation

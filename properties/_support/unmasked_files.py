@@ -3,8 +3,6 @@
 The warning goes to standard error.  With `warnings.warn`, a secret would fail a correct program under `-W error`.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Iterable

@@ -8,8 +8,6 @@
 The `isolation` package checks transactions.
 """
 
-from __future__ import annotations
-
 from .regular import Regular, Safe
 from .sequential import SequentiallyConsistent
 from .sessions import GUARANTEES, SessionGuarantee

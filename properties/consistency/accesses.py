@@ -7,8 +7,6 @@ overrides more than `initial` and `partition` is rejected too.
 Failed operations and pending reads are dropped.  A pending write may take effect at any later time, or never.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable, Sequence
 from typing import NamedTuple
 

@@ -19,8 +19,6 @@ Cost: exponential in the number of processes at worst, so the search has a step 
 unique values (Gibbons & Korach 1997).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Mapping, Sequence
 
 from ..history import Operation, Value

@@ -1,7 +1,5 @@
 """Graph nodes for the reads and writes of sessions, built from single operations or from micro-operations."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from enum import Enum, auto
 from itertools import accumulate

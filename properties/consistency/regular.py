@@ -23,8 +23,6 @@ the weak check is invalid, and any other is `unknown`.
 Keys are checked separately.  A pending write precedes nothing and counts only if it was read.  Cost: O(n log n).
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field

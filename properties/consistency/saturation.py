@@ -12,8 +12,6 @@ tried.  It places reads as soon as they fit, and writes once the old value has n
 Cost: one pass computes forward and backward vector clocks in topological order, which takes operations times processes.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Hashable, Sequence
 from heapq import heappop, heappush

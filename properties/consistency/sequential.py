@@ -20,8 +20,6 @@ Cost: O(n log n) if a specialized checker proves linearizability.  Each saturati
 exponential in the number of processes at worst.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 

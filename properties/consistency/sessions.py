@@ -29,8 +29,6 @@ A session is a process.  After an `info` outcome a client continues as a new pro
 once it is read.  Cost: operations times sessions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise

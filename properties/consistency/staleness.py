@@ -17,8 +17,6 @@ Both properties are local, so keys are checked separately.  Cost: as for lineari
 search otherwise.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Callable, Hashable, Iterable, Sequence
 from dataclasses import dataclass, field, replace

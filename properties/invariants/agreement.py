@@ -1,7 +1,5 @@
 """Check agreement, the safety property of consensus: at most one value is ever decided for each key."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import KW_ONLY, dataclass
 from typing import ClassVar

@@ -4,8 +4,6 @@ Only the simulator can keep a fault and make the calls, so `sim/recovery/availab
 which this property turns into a verdict.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from math import inf
 

@@ -1,7 +1,5 @@
 """Summarize the outages and reports of hosts during an operation, to help explain why it did not succeed."""
 
-from __future__ import annotations
-
 from .._secrets.masking import mask
 from ..history import Event, Incident, Observe, Value, render
 from .selectors import SHOWN

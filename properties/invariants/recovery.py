@@ -4,8 +4,6 @@ A run ends with a recovery phase, which starts at an `Incident` of kind `calm`. 
 that phase.  Each takes constant time per event, plus the size of the selected items.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import ClassVar

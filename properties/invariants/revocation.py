@@ -1,7 +1,5 @@
 """Check that a revoked key is useless: nothing signed with it after the revocation is accepted."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Iterator
 from dataclasses import KW_ONLY, dataclass

@@ -1,7 +1,5 @@
 """Selectors, which extract items from an operation, and other helpers that the invariants share."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from ..history import Complete, Event, HistoryError, Invoke, Operation, Value, operation_of, render

@@ -4,8 +4,6 @@ Sources: Adya 1999, "Weak Consistency: A Generalized Theory and Optimistic Imple
 2020, "Elle: Inferring Isolation Anomalies from Experimental Observations".
 """
 
-from __future__ import annotations
-
 from .analysis import WORKLOADS, Analysis, analyse
 from .anomalies import Anomaly, Step
 from .explain_cycle import explained

@@ -10,8 +10,6 @@
 An acyclic register history skips steps 3 to 6 if `serial.py` finds a serial order that respects real time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from collections.abc import Set as AbstractSet
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Anomalies of transaction histories, and the collector that counts them."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 import msgspec

@@ -13,8 +13,6 @@ Cost: (nodes + reads) times chains, as in AWDIT (Møldrup & Pavlogiannis, PLDI 2
 advanced.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Container, Hashable, Iterable, Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet

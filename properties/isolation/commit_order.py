@@ -5,8 +5,6 @@ can commit when it begins, and a write-only one can begin when it commits.  Sess
 encoded as a chain of helper events, one for each group of completions between invocations, which avoids an edge per pair.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

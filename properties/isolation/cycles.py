@@ -24,8 +24,6 @@ The example is the shortest cycle that breadth-first searches find within `EFFOR
 Cost: linear in the candidate nodes and their edges.  G-single takes candidates times `rw` edges, divided by a few thousand.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from operator import eq

@@ -23,8 +23,6 @@ micro-operations.  `rw` edges lead into a junction and neutral (`FREE`) edges le
 An edge is stored as `target << 3 | kind` in its source's list.  Cost: linear in transactions and edges.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from ..history import Value

@@ -1,7 +1,5 @@
 """Explain a cycle of transactions: why each one must precede the next, and which read proves it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 
 from .._support.time_format import format_time_pairs, has_timestamps

@@ -7,8 +7,6 @@ and then the cycle.  If nothing more can be derived, the proof splits on a const
 This module handles only the small sets that `strong.py` finds.  It shares no code with the search that refuted them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import combinations, pairwise
 from typing import NamedTuple

@@ -6,8 +6,6 @@ legend.  A `Places` function looks up positions, and only for the few transactio
 Values are printed as in recorded histories: `x`, `[1 2]`.  A string is quoted only if it could be mistaken for something else.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Sequence
 

@@ -19,8 +19,6 @@ Cost: the pairs of readers and writers of each version, plus each transaction's 
 `EFFORT` limits the pairs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

@@ -29,8 +29,6 @@ Some named levels are omitted because their phenomena are not searched for: upda
 snapshot reads and prefix consistency.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from functools import cache
 

@@ -19,8 +19,6 @@ If reads contradict each other or contain a duplicate, only their common prefix 
 Cost: linear in the micro-operations and, with a very small constant, in the elements read.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from operator import itemgetter
 from typing import Any

@@ -1,7 +1,5 @@
 """Breadth-first search for shortest paths.  Ties go to the earlier successor, so explanations are reproducible."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 
 __all__ = ["find_parents", "trace_path"]

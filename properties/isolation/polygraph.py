@@ -22,8 +22,6 @@ solver.
 Cost: a few dozen events examined per version if there is little backtracking.  The problem is NP-complete, so the search has a budget.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right, insort
 from collections.abc import Hashable, Iterable
 from collections.abc import Sequence as Row

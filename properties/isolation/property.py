@@ -1,7 +1,5 @@
 """The `Isolation` property, which checks a run or a recorded history against an isolation level."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 

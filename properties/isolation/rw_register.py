@@ -21,8 +21,6 @@ Source: Kingsbury & Alvaro 2020, section 5.  Cost: linear in the micro-operation
 concurrent transactions on a key.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from heapq import heappop, heappush
 from typing import Any

@@ -3,8 +3,6 @@
 Components are returned in reverse topological order, so callers that propagate values along paths need no other sort.  Cost: linear.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 __all__ = ["strong_components"]

@@ -22,8 +22,6 @@ Cost: with little backtracking, linear in the micro-operations times the concurr
 each transaction `UNDOS_PER_TRANSACTION` times on average.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from ..history import Value

@@ -18,8 +18,6 @@ A transaction of unknown outcome counts as committed once one of its writes is r
 If the search gives up, the level is reported as undecided.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 from .anomalies import Anomaly

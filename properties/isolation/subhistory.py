@@ -8,8 +8,6 @@ A history without cycles of dependency and session edges therefore satisfies the
 the transactions on cycles do, together with the transactions that they read from.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 
 from ..history import Value

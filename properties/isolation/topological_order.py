@@ -8,8 +8,6 @@ Source: Pearce & Kelly 2006, "A Dynamic Topological Sort Algorithm for Directed 
 their edges.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence as Row
 from heapq import heapify, heappop, heappush
 

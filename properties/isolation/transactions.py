@@ -8,8 +8,6 @@ A transaction is an operation with the function `txn`.  As in Jepsen, its argume
 - `info`: the transaction may have committed.  Its reads are unknown, and it counts as committed once one of its writes is read.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from itertools import pairwise

@@ -7,8 +7,6 @@ version uses its writer's node.  A register write replaces the old value, so reg
 Cost: linear in the versions and their readers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable, Mapping, Sequence
 
 __all__ = ["VersionNodes"]

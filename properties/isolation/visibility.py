@@ -19,8 +19,6 @@ each branch fixes one more pair.
 Cost: visibility is one bit set per transaction, so a pass takes about n^2 / 64 word operations.  The search has a budget.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from heapq import heapify, heappop, heappush
 from itertools import pairwise

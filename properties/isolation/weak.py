@@ -26,8 +26,6 @@ consistency uses vector clocks and takes n times sessions.  Each level implies t
 check.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Callable, Iterator, Sequence
 from itertools import chain, pairwise

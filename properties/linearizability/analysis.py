@@ -1,7 +1,5 @@
 """The result of a linearizability check."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from dataclasses import dataclass
 

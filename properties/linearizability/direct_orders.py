@@ -12,8 +12,6 @@ Every result is verified in one pass, so a construction that does not apply give
 concurrency for queues.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 

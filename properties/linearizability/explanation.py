@@ -5,8 +5,6 @@ the end of that order, the stuck operation, and every other candidate, each with
 the refusal returned before the stuck one began, the explanation states that, because it rules out every other order.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 

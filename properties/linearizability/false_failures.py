@@ -5,8 +5,6 @@ blames an innocent one.  So a refuted history is checked again with its failures
 hint.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 import msgspec

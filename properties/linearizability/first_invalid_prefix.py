@@ -3,8 +3,6 @@
 Linearizability is prefix-closed.  So with a fast checker, bisection finds the first return that no order can explain.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING

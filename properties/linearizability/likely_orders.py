@@ -11,8 +11,6 @@ Each lost call doubles the orders of a full search.  So a user's model first get
 Each is a guess, so only a success counts.  Its order is a linearization of the whole history, and is replayed before it is used.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import cast

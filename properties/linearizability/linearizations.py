@@ -13,8 +13,6 @@ The work is limited by a step budget and a deadline, and `Part.note` reports any
 remaining budget, so that a hard part does not starve the others.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial

@@ -1,7 +1,5 @@
 """Find the longest partial linearization of an invalid history, for use in its explanation."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ..history import Operation

@@ -19,8 +19,6 @@ full check each time the history grows by half, and a valid run needs no check a
 Prior art: the just-in-time linearization of Lowe 2017, as in Knossos's `linear`, keeps all configurations.  This keeps only one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterator, Sequence
 from enum import Enum
 from operator import attrgetter

@@ -9,8 +9,6 @@ declared its error as a fault: it begins with `Failed: `, or with one of `fault_
 A pass is `unknown` unless it still holds when the class must reject the suspects too.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections import defaultdict

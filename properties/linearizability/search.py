@@ -33,8 +33,6 @@ Cost: linear for sequential histories, and exponential in the concurrency at wor
 Sources: Wing & Gong 1993, Lowe's "Testing for linearizability" (2017), Knossos and Porcupine.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from operator import attrgetter
 

@@ -3,8 +3,6 @@
 This module never calls the specification, because the specification itself may be what is slow.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from dataclasses import dataclass, field
 

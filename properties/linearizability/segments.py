@@ -18,8 +18,6 @@ the plain search ten million steps.  Segments of 16 or 64 returns refute it in h
 the first return that cannot be passed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from ..history import Operation

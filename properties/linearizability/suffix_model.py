@@ -1,7 +1,5 @@
 """Start a specification from a given state, to search a suffix or a segment of a history."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 

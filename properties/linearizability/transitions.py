@@ -4,8 +4,6 @@
 dense table would be quadratic in size when all values are unique.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ..history import Operation, Value, call_text, render, safe_repr

@@ -4,8 +4,6 @@ Each completed operation holds a bit while it is open, and the bit is reused aft
 however long the history is.  The lists for a return are built when a search first reaches it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 from ..history import Operation

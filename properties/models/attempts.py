@@ -1,7 +1,5 @@
 """The base of the built-in models whose calls can be rejected: locks and compare-and-set registers."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ..history import FAIL, OK, Operation

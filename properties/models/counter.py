@@ -1,7 +1,5 @@
 """A counter as a sequential specification."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from ..history import Value, render

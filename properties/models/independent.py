@@ -10,8 +10,6 @@ reject their reads.
 Jepsen passes an operation without a key to every object.  Killpoint reports it as an error, because the key was probably forgotten.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterable, Sequence
 from collections.abc import Set as AbstractSet
 from dataclasses import dataclass

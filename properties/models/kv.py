@@ -1,7 +1,5 @@
 """A key-value store and a lock as sequential specifications."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Callable, Hashable, Iterable, Sequence
 from copy import copy

@@ -13,8 +13,6 @@ Issues with unknown outcomes can be in any order, and ten of them have 3.6 milli
 order of all observed documents, and unobserved ones can be left out.  `in_hindsight` uses this to prune the search.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple

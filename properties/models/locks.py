@@ -10,8 +10,6 @@ Leases expire by the clock, and linearizability considers only the order of even
 times.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import count

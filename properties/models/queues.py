@@ -10,8 +10,6 @@ The function names are Jepsen's: `:enqueue`, `:dequeue`, `:push`, `:pop`, `:inse
 operation, but a series of dequeues at unrecorded times.
 """
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from bisect import insort
 from collections.abc import Callable, Sequence

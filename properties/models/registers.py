@@ -4,8 +4,6 @@
 a key fixes its value.  This is the only case in which a read changes a register's state.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from collections.abc import Set as AbstractSet
 from dataclasses import dataclass

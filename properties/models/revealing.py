@@ -1,7 +1,5 @@
 """Decide which operations reveal an object's state.  A history without one cannot contradict a model."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 

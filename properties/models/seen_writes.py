@@ -4,8 +4,6 @@ Reads and writes share the operation `txn`, so its outcomes do not show that a w
 writes satisfies every isolation level with its empty reads.  So does an operation that returns its argument without filling in the reads.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 
 from ..history import OK, Operation, Value

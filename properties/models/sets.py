@@ -3,8 +3,6 @@
 They are separate models because the first can be checked element by element.  A read of the whole set relates all elements.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import dataclass
 

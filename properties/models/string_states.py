@@ -9,8 +9,6 @@ Cost: memory is proportional to the history, which holds those results anyway.  
 shares the current prefix.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterable, Sequence
 from itertools import pairwise

@@ -5,8 +5,6 @@ its state is a set of multisets, and each known result keeps those that fit.  If
 ignored.  Histories with unique values need no search (see `linearizability/specialized/unordered_queue.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from copy import copy
 from dataclasses import dataclass

@@ -8,8 +8,6 @@ Purity cannot be proved, so the guard samples it: it evaluates the first steps t
 specifications are tested for purity and are not wrapped.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import traceback

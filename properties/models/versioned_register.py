@@ -4,8 +4,6 @@ The versions give the order of the changes, and an operation that returns a vers
 even if values repeat.  A lost update is found even if another client wrote the same value.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

@@ -6,8 +6,6 @@ format fails early.  Every problem with a file is a `ReadError` that names the f
 A reader never guesses: it refuses a file that may lack an operation.  The fast paths leave every unusual record to the general parser.
 """
 
-from __future__ import annotations
-
 from .errors import ReadError
 from .files import line_of, read_history
 from .jsonl import decode_history, encode_history, write_history

@@ -5,8 +5,6 @@ Checkers need operations and diagrams need events, so most callers use only one 
 validating the history.
 """
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field

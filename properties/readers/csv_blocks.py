@@ -4,8 +4,6 @@ This is only a fast path, as in `rows`.  A block with a short row, a blank line,
 `csv_records`, and so is any error.
 """
 
-from __future__ import annotations
-
 import csv
 import re
 from collections.abc import Callable, Mapping, Sequence

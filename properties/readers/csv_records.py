@@ -18,8 +18,6 @@ Cells have no types, so they are parsed by these rules:
 - Anything else is a string.
 """
 
-from __future__ import annotations
-
 import csv
 import io
 import re

@@ -23,8 +23,6 @@ depth, token length and number size are limited.  Ambiguous input is rejected: d
 tests compare this parser with `edn_format`.
 """
 
-from __future__ import annotations
-
 import codecs
 import io
 import re

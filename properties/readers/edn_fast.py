@@ -9,8 +9,6 @@ A recorder also repeats its whitespace exactly.  `Shapes.parse_block` uses this 
 microsecond per line instead of ten.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Sequence
 from functools import lru_cache

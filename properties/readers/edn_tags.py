@@ -1,7 +1,5 @@
 """Give EDN's built-in tagged values one spelling each, so that equal values compare equal."""
 
-from __future__ import annotations
-
 import re
 from datetime import datetime, timedelta
 from typing import Any

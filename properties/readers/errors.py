@@ -1,7 +1,5 @@
 """The error that readers raise, and helpers for quoting names in its message."""
 
-from __future__ import annotations
-
 from .._support.phrases import escape_unprintable
 from ..history import HistoryError, render
 

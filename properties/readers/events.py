@@ -7,8 +7,6 @@ A timestamp in a field other than `time` is only displayed and used to validate 
 it is ignored if the records have an index.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import lru_cache
 from typing import Any, NamedTuple

@@ -8,8 +8,6 @@ In JSON and CSV, every other unknown field is an error too, unless its name mark
 lock's name, a condition, a token or a rejection.  Jepsen's EDN has many extra fields, so there only the fields known to matter are errors.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress

@@ -4,8 +4,6 @@ A field named exactly like its role takes precedence.  Otherwise at most one fie
 Fields such as `latency`, `node` and `id` have no role.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from datetime import UTC, datetime

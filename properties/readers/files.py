@@ -1,7 +1,5 @@
 """Detect a history file's format from its first bytes, and call the matching reader."""
 
-from __future__ import annotations
-
 import io
 import re
 from collections.abc import Collection

@@ -10,8 +10,6 @@ A call and a return at the same instant overlap, unless they belong to the same 
 one such process per instant.  The others continue under new names (`1/2`).  That only removes constraints, so any violation found is real.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import lru_cache

@@ -7,8 +7,6 @@ one-line operations, and `EdnReader` parses the rest.
 Knossos's vector form is also accepted: `[0 :invoke :write 3]` is the process, type, function and optional value.
 """
 
-from __future__ import annotations
-
 import io
 import re
 from collections.abc import Collection, Iterator, Mapping

@@ -11,8 +11,6 @@ One regular expression finds all operations of numbered processes in a block, an
 If a block seems to contain other operations too, the rest of the file is parsed line by line.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from itertools import islice

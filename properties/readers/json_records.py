@@ -10,8 +10,6 @@ An unknown field may first appear anywhere in a file.  The msgspec decoder rejec
 field.
 """
 
-from __future__ import annotations
-
 import io
 import re
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence

@@ -3,8 +3,6 @@
 `json.JSONDecoder.raw_decode` can start in the middle of a string, so memory is bounded by one block or the largest element.
 """
 
-from __future__ import annotations
-
 import codecs
 import io
 import json

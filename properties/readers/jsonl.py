@@ -9,8 +9,6 @@ unless it needs a tag beyond those in `TAGGED`.  A class that defines `__eq__` n
 Blank lines are ignored.
 """
 
-from __future__ import annotations
-
 import math
 import sys
 from array import array

@@ -5,8 +5,6 @@ operation n, which costs about 0.1 s per 100 MB.  No lines are reported if the n
 short file without markers is parsed again.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from pathlib import Path

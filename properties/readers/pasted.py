@@ -4,8 +4,6 @@ They are never removed, because one may be the only difference between two value
 Elsewhere they make a file unreadable, and they are hard to see, so an error names them.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import NamedTuple

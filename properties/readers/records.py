@@ -14,8 +14,6 @@
 - **Extra fields** with the prefix `OWN` hold the data that Killpoint's writers cannot express in Jepsen's fields.
 """
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Mapping
 from itertools import compress, islice

@@ -8,8 +8,6 @@ has an argument and returns something different.  An operation with an unknown o
 have written anything, so a correct read could look like a violation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from collections.abc import Set as AbstractSet
 from itertools import compress, repeat

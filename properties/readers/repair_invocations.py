@@ -7,8 +7,6 @@ completed the previous one, or at the start of the history.  That is the earlies
 constraints, so any violation found is real.
 """
 
-from __future__ import annotations
-
 from array import array
 
 from .columns import INVOKE, OTHER, Columns

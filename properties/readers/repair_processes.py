@@ -7,8 +7,6 @@ Each operation gets a process of its own, so no session order is assumed.  A com
 and value.  Lock and lease operations have an owner, so they always need a real process.
 """
 
-from __future__ import annotations
-
 from ..history import Value
 
 __all__ = ["OWNED", "SyntheticProcesses"]

@@ -4,8 +4,6 @@ Converting a whole column with one library call is three times as fast as parsin
 values as the per-record readers, and leaves anything unusual to them.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass

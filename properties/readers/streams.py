@@ -7,8 +7,6 @@ gzip, bzip2, xz and zstd are detected from the content and decompressed block by
 - Pipes, devices and sockets, which may never end.
 """
 
-from __future__ import annotations
-
 import bz2
 import gzip
 import io

@@ -8,8 +8,6 @@ would give a wrong verdict, and are rejected:
 - Both records of each operation were written when it returned.  Then no operations overlap in the file, although their timestamps do.
 """
 
-from __future__ import annotations
-
 from .columns import INFO, INVOKE, OTHER, Columns
 from .errors import ReadError, word
 

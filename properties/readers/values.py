@@ -1,7 +1,5 @@
 """Extract an operation's argument, result and error from the fields of its records."""
 
-from __future__ import annotations
-
 from ..history import Value, render
 
 __all__ = ["KEYED", "argument_of", "has_partial_result", "merge_error", "read_whole_number", "result_of"]

@@ -1,7 +1,5 @@
 """The values without parts that JSON cannot hold.  A file has each as a tag and a string, such as `{"$bytes": "00ff"}`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import date, datetime, time, timedelta, timezone
 from decimal import Decimal

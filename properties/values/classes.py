@@ -4,8 +4,6 @@ A name is not enough.  pytest, a command and `python file.py` give one file diff
 new class each time that it runs.  Instances of such twins are unequal, so a replay needs the class that its scenario refers to.
 """
 
-from __future__ import annotations
-
 import gc
 import sys
 from collections.abc import Iterable, Sequence

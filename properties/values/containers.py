@@ -3,8 +3,6 @@
 Such a container has **content**, which is a plain dict, list, set, bytearray or string, and **attributes**, such as a deque's `maxlen`.
 """
 
-from __future__ import annotations
-
 from collections import ChainMap, OrderedDict, UserDict, UserList, UserString, defaultdict, deque
 from collections.abc import Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """Restore values from JSON.  A file can name only enums, records and containers that are already loaded."""
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress

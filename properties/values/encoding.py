@@ -1,7 +1,5 @@
 """Convert values to JSON that keeps their types.  A tuple is an array, and a type that JSON lacks is an object with a tag."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections import Counter, deque

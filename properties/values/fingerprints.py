@@ -3,8 +3,6 @@
 `marshal` refuses users' classes, so a state with one is converted to tuples first.  Its version 2 has no back references, and sorts sets.
 """
 
-from __future__ import annotations
-
 import marshal
 from collections import OrderedDict
 from collections.abc import Callable

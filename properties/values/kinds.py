@@ -3,8 +3,6 @@
 A **record** is a named tuple, a dataclass, or an attrs, msgspec or pydantic object.  attrs and pydantic are recognized without an import.
 """
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Callable
 from enum import Enum

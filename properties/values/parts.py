@@ -1,7 +1,5 @@
 """Take snapshots apart in an order that does not depend on the hash seed, and put them together again."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import Any

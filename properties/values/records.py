@@ -1,7 +1,5 @@
 """Read the state of a record, and build a record from its state.  Constructors and validators do not run, so nothing is converted twice."""
 
-from __future__ import annotations
-
 import copy
 import dataclasses
 from collections.abc import Collection, Mapping

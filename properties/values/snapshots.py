@@ -13,8 +13,6 @@ A snapshot is hashable, equals its original, and reads like it:
 The classes need `restore` to compare and to answer for their originals, so they are in one module with it.
 """
 
-from __future__ import annotations
-
 import operator
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping

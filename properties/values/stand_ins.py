@@ -1,7 +1,5 @@
 """Replace the classes of a stored history that are not loaded.  A stand-in compares like its original, so the verdict stays."""
 
-from __future__ import annotations
-
 import dataclasses
 from collections import namedtuple
 from enum import Enum, ReprEnum

@@ -7,8 +7,6 @@ The verdicts follow Jepsen's `checker.clj` and `tests/`, except that an operatio
 have had.
 """
 
-from __future__ import annotations
-
 from .bank import Bank
 from .causal_reverse import CausalReverse
 from .compose import Compose, composed

@@ -7,8 +7,6 @@ The error kinds follow Jepsen's `tests/bank.clj`.  Unlike Jepsen, this checker c
 concurrent transfer that explains a wrong sum.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace

@@ -7,8 +7,6 @@ For each read, only the last-invoked write that it shows matters: every write ac
 compares counts first, and looks for the missing value only if the count is too low.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Run several checkers on one history and report the worst status, like Jepsen's `compose`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from functools import partial

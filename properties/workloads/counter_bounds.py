@@ -7,8 +7,6 @@ A counter within its bounds need not be linearizable, because consecutive reads 
 specification for that.  This checker needs no search, whatever the amounts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial

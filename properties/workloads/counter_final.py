@@ -6,8 +6,6 @@ eventually read the sum.  Each add of unknown outcome may or may not count, so t
 Maelstrom marks its final reads.  Without marks, a final read is a process's last operation, if it began after all changes returned.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 from functools import cached_property, partial

@@ -4,8 +4,6 @@ A violation may occur a million times, so all are counted but only a few are des
 occurred.  Its reason describes the first violation of that kind.  Its lines show that violation's operations and then the other violations.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from .._support.time_format import format_intervals, format_time_pairs, has_timestamps

@@ -1,7 +1,5 @@
 """Check each key of a history separately, like Jepsen's `independent`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from copy import copy
 from dataclasses import dataclass

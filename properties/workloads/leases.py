@@ -18,8 +18,6 @@ are those that return false, because a correct server may reject a free lease, a
 For locks with tokens but no expiry, use `FencedMutex`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial

@@ -10,8 +10,6 @@ If groups overlap, a fork may need more than two reads.  A read follows the writ
 of the writes exactly if the graph of these edges has no cycle.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import partial

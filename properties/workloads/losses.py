@@ -6,8 +6,6 @@ numbered in invocation order.
 Cost: one scan of the reads for each of the few losses that are described.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Container, Sequence
 from dataclasses import dataclass

@@ -7,8 +7,6 @@ Rows with equal timestamps are unordered and never violate this.  Timestamps may
 float holds.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from decimal import Context, Decimal, InvalidOperation

@@ -7,8 +7,6 @@ An `info` enqueue may or may not deliver its element.  An `info` dequeue may hav
 all of them.  Jepsen ignores such dequeues and rejects such drains.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Each insert and each lookup is a separate transaction.  A reader that finds a la
 out of order.  That violates sequential and causal consistency, even if the transactions are serializable.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial

@@ -11,8 +11,6 @@ Cost: linear in the size of the reads, plus sorting.  Most elements appear in ev
 the same read share one record.  Other elements are looked up only in the reads that contain them.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import Counter
 from collections.abc import Mapping, Sequence

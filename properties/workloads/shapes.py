@@ -3,8 +3,6 @@
 A map is a dict or a sequence of pairs.  Any other shape means a bad history or the wrong checker, and the error names the operation.
 """
 
-from __future__ import annotations
-
 from ..history import Operation, Value, render
 from ..specification import SpecificationError
 from ..values.parts import identify

@@ -4,8 +4,6 @@ A test in which every write failed has tested nothing, even if all other checker
 investigate.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass

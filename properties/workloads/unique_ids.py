@@ -1,7 +1,5 @@
 """Jepsen's `unique-ids` checker: no two calls return the same identifier."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial

@@ -4,8 +4,6 @@ During a simulation, the check runs each time the history doubles.  Only a perma
 example, may still reappear.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator, Sequence
 from collections.abc import Set as AbstractSet

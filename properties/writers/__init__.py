@@ -4,8 +4,6 @@ Killpoint's readers read the output back as the same history, as far as the form
 or changed.  A history that does not fit the format raises an error before anything is written.  Cost: linear.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The result type, error type and helpers that all writers share."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from typing import NamedTuple

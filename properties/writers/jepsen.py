@@ -11,8 +11,6 @@ Elle fails on a read of a value whose writing transaction never completed.  Oper
 `info` completion, as in Jepsen.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Iterator, Mapping

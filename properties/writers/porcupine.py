@@ -16,8 +16,6 @@ Each process name gets its own number, because Porcupine's processes never conti
 and lines must be shorter than 4,096 bytes.  Otherwise its parsers panic or treat all larger numbers as equal.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Sequence
 

@@ -10,8 +10,6 @@ CPython reports it at the statement that drops the last reference, so this is de
 asyncio task held gets only the usual warning.
 """
 
-from __future__ import annotations
-
 import io
 import logging
 import sys

@@ -11,8 +11,6 @@ These changes stay after an advance, and are inert outside hosts:
 - the replacements that objects have stored during a run
 """
 
-from __future__ import annotations
-
 import platform
 import sys
 from functools import cache

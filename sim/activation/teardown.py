@@ -4,8 +4,6 @@ Freeing a killed program's frames would run its cleanup code, so they are kept u
 fenced and all output and exceptions discarded.  `finalizers.py` handles the remaining garbage.
 """
 
-from __future__ import annotations
-
 import atexit
 import gc
 import sys

@@ -4,8 +4,6 @@ A function may start an app in any way, so only a run can show whether it does. 
 collects the registrations.  It has no calls, no faults and a fixed seed, so the result does not depend on the schedules that ran before.
 """
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing, contextmanager, suppress

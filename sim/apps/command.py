@@ -1,7 +1,5 @@
 """The description of an app of either kind: its command, its environment and its files."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import re

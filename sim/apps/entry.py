@@ -1,7 +1,5 @@
 """`killpoint.app`, which turns an existing entry point into the program of a host."""
 
-from __future__ import annotations
-
 import hashlib
 import importlib
 import inspect

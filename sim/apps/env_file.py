@@ -3,8 +3,6 @@
 python-dotenv has other rules for `$NAME`, `$$`, single quotes and `NAME: value`, so it would give an app other values than production.
 """
 
-from __future__ import annotations
-
 import codecs
 import re
 from collections import ChainMap

@@ -5,8 +5,6 @@ A change of such a global is no reason to execute its whole package at each star
 renewed only if the handler is seen to recreate the value that the import has left.
 """
 
-from __future__ import annotations
-
 import ast
 import gc
 import linecache

@@ -8,8 +8,6 @@ twice.  Only the first run executes their bodies, so that happens outside the si
 operations of that one run.
 """
 
-from __future__ import annotations
-
 import _thread
 import importlib.util
 import os

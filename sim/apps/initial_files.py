@@ -1,7 +1,5 @@
 """Fill the folder of a process host with the links to its project and with the content of `files`."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from ..processes.folders import DataFolder

@@ -4,8 +4,6 @@ The state is swapped in whenever the host runs, and out again afterwards.  Cost:
 of the user's modules.
 """
 
-from __future__ import annotations
-
 import multiprocessing.util
 import os
 import sys

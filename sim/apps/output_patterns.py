@@ -1,7 +1,5 @@
 """Turn an app's output into observations, so that faults can aim at the leader and properties can watch an unmodified app."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, NamedTuple

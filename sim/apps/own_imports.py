@@ -4,8 +4,6 @@ These modules act on each other, so their order matters.  The zygote therefore i
 the first that it cannot share.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 

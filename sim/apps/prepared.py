@@ -3,8 +3,6 @@
 A fresh result and a cached one have the same form, and no host uses the folder in which the command ran.  So runs cannot tell them apart.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import stat

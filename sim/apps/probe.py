@@ -5,8 +5,6 @@ depend on what the process has run before, and the shared packages stay as they 
 import of an installed module, or if its import creates a socket, a thread or an event loop.
 """
 
-from __future__ import annotations
-
 import asyncio
 import builtins
 import selectors

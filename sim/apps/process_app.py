@@ -5,8 +5,6 @@ the run for that.  Without operations, and as a spare or a later version, the ap
 servers.  That run has a fixed seed, so every process gets the same zygote.  Its result is kept on disk.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import socket

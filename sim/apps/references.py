@@ -4,8 +4,6 @@ A test that drives one run by hand may count what its programs do, and an unexpe
 the trial only if an app is within reach of a program.  A search runs programs many times anyway, and does not use this module.
 """
 
-from __future__ import annotations
-
 import gc
 from collections.abc import Collection, Iterable
 from functools import partial

@@ -4,8 +4,6 @@ The decision takes one short run under a probe (`apps/probe.py`), and none if th
 does not decide again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from weakref import WeakKeyDictionary
 

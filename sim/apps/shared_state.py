@@ -1,7 +1,5 @@
 """Keep one `Scope` and one `SharedState` per scenario class."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterable
 from functools import partial

@@ -1,7 +1,5 @@
 """Find the source files of an app without importing it, so that the scenario's code digest covers them."""
 
-from __future__ import annotations
-
 import ast
 import os
 import re

@@ -1,7 +1,5 @@
 """Start the fork server of an app, with the modules that the app is known to import.  `processes/guest/zygote.py` is the other side."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys

@@ -4,8 +4,6 @@ This keeps the wheel pure Python.  A library is named by a hash of its source an
 any number of processes and versions of Killpoint can share the cache.  Call these functions outside hosts: they use real files.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import shlex

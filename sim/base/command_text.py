@@ -4,8 +4,6 @@ Python calls it `<string>`, like the code that `dataclasses` and others generate
 would count as Python's, and would never be preempted.
 """
 
-from __future__ import annotations
-
 import _imp
 import linecache
 import sys

@@ -1,7 +1,5 @@
 """The levels of noise in a run, and the single decisions that a schedule can record or force.  `noise.py` draws them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from enum import StrEnum
 from typing import NamedTuple

@@ -4,8 +4,6 @@ Users wait for `disk:write`, which is any write to a file.  A search counts the 
 point of its own.
 """
 
-from __future__ import annotations
-
 from functools import cache
 
 __all__ = ["WRITE", "WRITE_AT", "list_disk_points", "name_disk_point"]

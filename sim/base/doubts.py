@@ -4,8 +4,6 @@ One rule gives a doubt its severity.  If something broke, or a declared check ne
 If the search could only have been wider, the test passes.  A short search that misses something by chance is of the second kind.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Iterator
 from difflib import get_close_matches
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """The HTTP error that a call got.  It stays out of the history and the call's exception, so it changes neither a digest nor a verdict."""
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 

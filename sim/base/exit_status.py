@@ -1,7 +1,5 @@
 """Decide whether a process has ended cleanly."""
 
-from __future__ import annotations
-
 from signal import SIGABRT, SIGTERM
 
 __all__ = ["ABORT_STATUSES", "CLEAN_STATUSES", "is_clean_exit", "is_success"]

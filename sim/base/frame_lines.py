@@ -1,7 +1,5 @@
 """Carry the frames of a wait to its evidence together with their text, so that no report has to parse that text."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace

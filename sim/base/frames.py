@@ -4,8 +4,6 @@ Error messages point to the user's line.  For example, `host.send` to an unknown
 location is the call of `host.send`.
 """
 
-from __future__ import annotations
-
 import gc
 import inspect
 import os

@@ -4,8 +4,6 @@ Hypothesis collects the literals of every imported module outside site-packages.
 Killpoint, which takes about ten seconds in each new folder.  A seed would also draw other values than with a wheel, and after each edit.
 """
 
-from __future__ import annotations
-
 import sys
 from functools import cache
 from types import ModuleType

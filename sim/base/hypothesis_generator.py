@@ -4,8 +4,6 @@ Hypothesis does that in each thread's first test, and warns if the garbage colle
 existing objects, and the owner is among them.  Under `-W error` the false warning would fail the test.
 """
 
-from __future__ import annotations
-
 import sys
 import warnings
 

@@ -1,7 +1,5 @@
 """The limits that a scenario puts on a mix of faults.  `sim/faults/contract.py` enforces them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import msgspec

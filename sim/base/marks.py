@@ -7,8 +7,6 @@ A verdict is `valid`, `invalid` with evidence, or `unknown` with a reason.  A li
 of a proved violation.  `report/campaigns/decision.py` turns the marks and doubts into the verdict of a test.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from ...properties.verdict import Status, Verdict

@@ -1,7 +1,5 @@
 """Record the real files that the program under test opens, in this process or in a process host.  `trials/inputs.py` reads the record."""
 
-from __future__ import annotations
-
 import os
 import sys
 import time

@@ -4,8 +4,6 @@ A file's module is its path below the folder from which it is imported.  The fol
 anywhere.  The project under test is the user's code, whether it runs from its sources or is installed.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Callable, Iterator

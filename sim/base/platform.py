@@ -4,8 +4,6 @@ The simulator writes into CPython's objects and thread states, and replaces part
 that could crash the process.  So every module that does it is behind a call of `require_platform`, its own or its package's.
 """
 
-from __future__ import annotations
-
 import select
 import sys
 import sysconfig

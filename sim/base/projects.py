@@ -6,8 +6,6 @@ the project if the project has its source, declares its distribution, or defines
 This module reads the real disk, so hosts must not call it.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import tomllib

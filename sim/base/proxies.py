@@ -1,7 +1,5 @@
 """Distinguish the real machine's proxy variables from those that a scenario or a test has set.  No host can reach a real proxy."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Collect the real files that the hosts of some runs read, so that a result of those runs can be kept until one of them changes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The restart policy of an app, with the values of Docker Compose."""
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """The options of one run.  Together with the schedule and the code, they decide its record."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from math import inf

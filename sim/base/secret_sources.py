@@ -3,8 +3,6 @@
 The writer chooses the source (`explore/storage/withholding.py`), and the reader of the file fetches the value from it.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """The part of a schedule that names a state machine and the calls of its user's rules."""
 
-from __future__ import annotations
-
 from typing import Annotated, Any, Literal
 
 import msgspec

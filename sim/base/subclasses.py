@@ -1,7 +1,5 @@
 """List the subclasses of a class, so that `gc.get_referrers` can find their instances and bound methods."""
 
-from __future__ import annotations
-
 __all__ = ["list_subclasses"]
 
 

@@ -1,7 +1,5 @@
 """Let a tool see the lines that simulated threads execute, and their preemptions.  An observer does not change the run."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from types import FrameType

@@ -1,7 +1,5 @@
 """Check the version of trio."""
 
-from __future__ import annotations
-
 import re
 
 import trio

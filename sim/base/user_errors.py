@@ -4,8 +4,6 @@ Such an error is neither a violation nor a host crash.  The run ends with an `Au
 source line and the cause.
 """
 
-from __future__ import annotations
-
 from ...properties._secrets.masking import mask
 from ...properties.history import HistoryError
 from .frames import innermost_user_frame, is_checker

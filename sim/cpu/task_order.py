@@ -1,7 +1,5 @@
 """Order the runnable tasks of a host: oldest first, unless noise shuffles them."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from ..recording.digest import Tag

@@ -1,7 +1,5 @@
 """Timing effects on a whole machine: blocking calls, CPU starvation and clock drift."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from math import inf

@@ -6,8 +6,6 @@ replaced by one of CPython's generic call functions, such as `PyObject_Call`, an
 Exceptions such as Ctrl-C and the watchdog's therefore propagate normally.  A `ctypes` callback would swallow them and return garbage.
 """
 
-from __future__ import annotations
-
 import ctypes
 from collections.abc import Callable
 from inspect import isbuiltin

@@ -1,7 +1,5 @@
 """Describe the instructions of a code object: their lines, the depth of the value stack, and whether CPython switches threads there."""
 
-from __future__ import annotations
-
 import dis
 from functools import lru_cache
 from types import CodeType

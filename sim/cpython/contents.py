@@ -1,7 +1,5 @@
 """Replace the content of the standard containers that have no methods for it."""
 
-from __future__ import annotations
-
 import ctypes
 import functools
 import gc

@@ -1,7 +1,5 @@
 """Inspect and preserve lazy imports without triggering them."""
 
-from __future__ import annotations
-
 import ast
 import dis
 import sys

@@ -6,8 +6,6 @@ of preemptions, and never decides a verdict.
 Cost: about a millisecond per function, once per process.
 """
 
-from __future__ import annotations
-
 import dis
 import sys
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """List the attributes and outer variables that compiled code uses."""
 
-from __future__ import annotations
-
 import dis
 from functools import lru_cache
 from types import CodeType

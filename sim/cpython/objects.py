@@ -1,7 +1,5 @@
 """Read and change the parts of objects that Python does not expose."""
 
-from __future__ import annotations
-
 import ctypes
 import gc
 from builtins import id  # noqa: A004  # the replacement for hosts is slower

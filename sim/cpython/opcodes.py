@@ -1,7 +1,5 @@
 """The groups of instructions that the analyses share, the rule of the GIL, and simple questions about a code object."""
 
-from __future__ import annotations
-
 import dis
 from collections.abc import Container
 from types import CodeType, FrameType

@@ -1,7 +1,5 @@
 """Call the functions of OpenSSL that `ssl` does not expose, on the C objects behind its contexts and connections."""
 
-from __future__ import annotations
-
 import _ssl
 import calendar
 import ctypes

@@ -3,8 +3,6 @@
 Python has no interface for the value stack.  `frame.f_locals` is no substitute: it shows only the values of variables.
 """
 
-from __future__ import annotations
-
 import ctypes
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from types import FrameType

@@ -9,8 +9,6 @@ the item of a `with` statement counts as a call, and is numbered after the line'
 Cost: about a millisecond per function, once per process.
 """
 
-from __future__ import annotations
-
 import dis
 from collections.abc import Iterable, Iterator
 from enum import Enum, auto

@@ -5,8 +5,6 @@ or the lazy imports in progress, which are pointers in `PyThreadState`.  Their o
 fresh thread.  Only words that were seen to hold these objects are ever written.
 """
 
-from __future__ import annotations
-
 import builtins
 import ctypes
 import gc

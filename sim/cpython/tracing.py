@@ -9,8 +9,6 @@ A debugger runs on top of the program's stack, in one of two ways:
 Cost: one integer comparison while no debugger is active.
 """
 
-from __future__ import annotations
-
 import ctypes
 import threading
 from types import CodeType, FrameType

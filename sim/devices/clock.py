@@ -15,8 +15,6 @@ Origins are whole numbers, so that all clocks round alike.  trio's clock is neve
 computed from the monotonic clock therefore always advances time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from math import floor, inf, nextafter, ulp
 from typing import Protocol

@@ -6,8 +6,6 @@ would stall.  So the generator is reseeded for every short interval of virtual t
 Cost: the first draw in an interval seeds a Mersenne Twister (10 microseconds).  Other draws cost one extra comparison.
 """
 
-from __future__ import annotations
-
 from random import Random
 from typing import Protocol
 

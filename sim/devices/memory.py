@@ -1,7 +1,5 @@
 """Memory limits that faults impose on a machine.  The smallest active limit applies."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 __all__ = ["MemoryLimits"]

@@ -5,8 +5,6 @@ A write stays pending until `fsync`, and a new, renamed or removed name until `f
 loss.  The nodes come from `sim/fs/`, so system calls see the same files.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 from collections.abc import Sequence

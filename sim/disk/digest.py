@@ -3,8 +3,6 @@
 A crash sweep asks at every boundary of a run, and at most of them the disk has not changed.  So the answers are cached until it has.
 """
 
-from __future__ import annotations
-
 from . import DiskImage
 from .states import CrashStates, crash_states, digest_after, digest_now
 

@@ -3,8 +3,6 @@
 Failures are raised as `OSError` with an `errno`, so programs can handle them as they would on a real disk.
 """
 
-from __future__ import annotations
-
 import errno
 from math import fsum
 

@@ -8,8 +8,6 @@ names is combined with each content of each file that is then visible (`sim/fs/c
 survive with a prefix of the data.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import chain, islice, product

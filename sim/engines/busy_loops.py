@@ -1,7 +1,5 @@
 """Decide how much time passes while a thread repeats calls that return at once."""
 
-from __future__ import annotations
-
 from math import inf
 from typing import NamedTuple
 

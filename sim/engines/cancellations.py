@@ -3,8 +3,6 @@
 `trio_engine/handlers.py` and `interpose/threaded/asyncio_handlers.py` find and cancel the tasks that serve requests.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ A short timeout is part of the program's logic, so it may expire at any `await`.
 task is a test's margin for its other tasks.  Guards and margins keep some of their time, or every correct test would fail.
 """
 
-from __future__ import annotations
-
 from asyncio import wait_for
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from collections.abc import Container, Iterable, Sequence

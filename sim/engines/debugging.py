@@ -9,8 +9,6 @@
 - Quitting.  pdb raises an exception in the stopped program, which must not count as a crash of the host.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -21,8 +21,6 @@ The drawn delays come out of an allowance, so that many small ones do not add up
 Cost: a hash or two per iteration and a look at the stack per timer, and nothing in a run without these kinds of noise.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import cached_property
 from math import inf

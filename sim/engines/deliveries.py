@@ -8,8 +8,6 @@ An `await` of an already cancelled task gives another error or another place.
 All references are weak, because strong ones would change when the program's objects are finalized.
 """
 
-from __future__ import annotations
-
 from asyncio import CancelledError, current_task, tasks
 from builtins import id  # noqa: A004  # the replacement for hosts returns other numbers
 from collections.abc import Iterator

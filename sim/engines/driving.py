@@ -3,8 +3,6 @@
 A debugger that has stopped a host is not part of that host.  It gets the real files, clocks, sockets and streams (see `cpython/tracing.py`).
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager

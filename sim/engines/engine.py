@@ -18,8 +18,6 @@ verdict, because freeing a frame runs its cleanup code.
 
 # ruff: noqa: D102  # the classes that implement these protocols document their members
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager

@@ -4,8 +4,6 @@ An exception either becomes a `crash` incident, which fails `NoCrash`, or is cou
 nor the digest.
 """
 
-from __future__ import annotations
-
 import errno
 import traceback
 from collections import Counter

@@ -4,8 +4,6 @@ A timeout counts as forced if it expired during a forced delay.  It also does if
 still at work when it expired.  Any other timeout would have expired anyway, as a guard around a hang does.
 """
 
-from __future__ import annotations
-
 from builtins import id  # noqa: A004  # the replacement for hosts returns other numbers
 from collections.abc import Callable, Container, Sequence
 from typing import NamedTuple

@@ -9,8 +9,6 @@ An object belongs to a host if it was created while its world was driven or a se
 Killpoint's.  `weakref.finalize` is wrapped, so the owner of its callbacks is known exactly.
 """
 
-from __future__ import annotations
-
 import gc
 import sys
 import weakref

@@ -1,7 +1,5 @@
 """Classify the exceptions of a host: the effects of faults, failed assertions, and refused calls.  `error_log.py` records them."""
 
-from __future__ import annotations
-
 import errno
 import re
 import sys

@@ -7,8 +7,6 @@ pause with their host, and never resume after a kill.  A call that does not bloc
 Threads are reused.  When a world ends, an exception is raised in each blocked call to free its frames.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import sys

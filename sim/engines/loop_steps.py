@@ -4,8 +4,6 @@ A **step** is an iteration in which a task runs.  Without noise, jobs take no vi
 Only a count of steps can then name a place in that chain.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 

@@ -12,8 +12,6 @@ Each module that replaces something lists its patches in a tuple `PATCHES`.  The
 | `for_everyone`, the default | all callers | none are added |
 """
 
-from __future__ import annotations
-
 from abc import ABCMeta
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The settings of one incarnation's process: its user, its priority, its garbage collector and its seeded generator."""
 
-from __future__ import annotations
-
 import gc
 from collections import Counter
 from collections.abc import Callable, Mapping

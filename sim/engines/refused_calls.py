@@ -1,7 +1,5 @@
 """Count the calls that the simulator refuses, so that the summary can name them if the program catches the exception."""
 
-from __future__ import annotations
-
 import sys
 from errno import EBADF
 from typing import NoReturn

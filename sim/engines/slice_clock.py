@@ -4,8 +4,6 @@ A host that computes is charged its CPU time, so other load on the machine costs
 and is charged the time that passes.  All threads of the process count, because a C library may compute in its own.
 """
 
-from __future__ import annotations
-
 import os
 import threading
 import time

@@ -1,7 +1,5 @@
 """Name the loops around the place where a host spins.  That place itself is often a harmless function that the loop calls."""
 
-from __future__ import annotations
-
 import ast
 import linecache
 import warnings

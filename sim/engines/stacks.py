@@ -1,7 +1,5 @@
 """Collect the call stacks of a host's tasks and threads, reduced to the frames of its program."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterable
 from itertools import takewhile

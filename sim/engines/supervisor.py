@@ -9,8 +9,6 @@ A host that has a twin or an old disk may notice that at any later time, and sto
 So its failures are exits, with a doubt unless `tolerated_errors` names them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial

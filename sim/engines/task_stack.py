@@ -1,7 +1,5 @@
 """The call stack of one task or thread.  It refers to live frames, so it is valid only until the world advances."""
 
-from __future__ import annotations
-
 from types import FrameType, TracebackType
 from typing import NamedTuple
 

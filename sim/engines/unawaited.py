@@ -1,7 +1,5 @@
 """Recognize the coroutines that a cancellation may keep from being awaited.  Their programs have not forgotten an `await`."""
 
-from __future__ import annotations
-
 import gc
 from collections.abc import Iterator
 from types import CoroutineType

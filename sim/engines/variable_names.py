@@ -1,7 +1,5 @@
 """Find the expression by which a function refers to an object, such as `self.pool.lock` or `replies[3]`.  No code of the program runs."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterator, Sequence
 from itertools import islice

@@ -5,8 +5,6 @@ a nursery, or any one of them, as for a job in an executor's queue.  Graph reduc
 can go on, until only those that can never go on are left.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from types import FrameType
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Describe the waits of a host: one sentence for each thread or task, followed by its stack."""
 
-from __future__ import annotations
-
 import linecache
 from collections.abc import Iterator, Sequence
 from pathlib import PurePath

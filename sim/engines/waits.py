@@ -4,8 +4,6 @@ The synchronization primitives of `threading`, `queue`, asyncio and trio are wri
 it has called, and nothing needs to be recorded while the program runs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from types import FrameType

@@ -9,8 +9,6 @@ of a run that depends on the machine's speed.  The limit is 10 s by default.  `K
 Time in a debugger does not count, nor does time in which the host waits for a core (`slice_clock.py`).
 """
 
-from __future__ import annotations
-
 import contextlib
 import operator
 import os

@@ -1,7 +1,5 @@
 """The options of a world, which are fixed before its hosts are created."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from typing import Any
 

@@ -14,8 +14,6 @@ Example:
     ['kill', 'pause']
 """
 
-from __future__ import annotations
-
 from ..fault import Cast, Fault, FaultError, FaultMix, FaultOutcome, LimitedDraw
 from .cancellation import Cancellation, cancellations
 from .clock import ClockDrift, ClockFreeze, ClockJump, ClockSkew, ClockStrobe, clocks

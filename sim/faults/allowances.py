@@ -1,7 +1,5 @@
 """Find what each entry of a mix allows: its stated limits and, for a draw function of the user's, what that function draws."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """The fault that cancels a client's operation or a host's handler.  `sim/workload/cancelling.py` counts the awaits and delivers it."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import TYPE_CHECKING, ClassVar, Self
 

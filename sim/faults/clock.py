@@ -4,8 +4,6 @@ Every safety property that does not depend on clocks must still hold.  These fau
 (`time.time`, `datetime.now`) can jump at any moment.  The monotonic clock (`time.monotonic`, trio's sleeps and timeouts) can only drift.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from math import copysign, inf, isfinite

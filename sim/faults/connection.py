@@ -6,8 +6,6 @@ wait for a segment.  Their `duration` bounds that wait, and not the damage: a br
 They do not count against the budget, because new connections work at once.  The connections of a twin count as its original's too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from functools import partial
 from random import Random

@@ -5,8 +5,6 @@ a role, a fault that waits for a boundary may strike at any later time, and any 
 schedule is allowed too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from math import inf
 from random import Random

@@ -1,7 +1,5 @@
 """Faults that stop a host abruptly: process kills and power losses."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from functools import partial
 from random import Random

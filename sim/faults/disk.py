@@ -6,8 +6,6 @@ A host counts as impaired while a disk fault is active.  If the fault can destro
 run.  Otherwise the members of a majority could lose the same data one after another.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from functools import partial
 from random import Random

@@ -1,7 +1,5 @@
 """Find out whether a fault changed anything, from counters such as those in `Machine.affected`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from typing import TYPE_CHECKING
 

@@ -4,8 +4,6 @@ Either makes a correct program break its promises, such as by voting twice.  Onl
 the fork, can survive them.  A forked host stays impaired for the rest of the run, and counts towards `Scenario.max_faulty_hosts`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from functools import partial
 from random import Random

@@ -3,8 +3,6 @@
 They are drawn only when a scenario or `--faults` names them, so installing a package never changes the schedules of a seed.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from ...properties._support.plugins import PluginError, PluginGroup

@@ -1,7 +1,5 @@
 """The fault in which an attacker steals a private key."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from random import Random
 from typing import TYPE_CHECKING, ClassVar, Self

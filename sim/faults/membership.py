@@ -3,8 +3,6 @@
 They are modelled as faults because they can break a running system just as accidents can.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from functools import partial
 from itertools import dropwhile

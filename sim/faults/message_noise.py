@@ -3,8 +3,6 @@
 A session executes any schedule as it is.  The faults of a scenario's mix, and those that a user injects, are never held back.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 
 from msgspec.structs import replace

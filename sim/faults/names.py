@@ -3,8 +3,6 @@
 Both act on sockets.  `host.send` and `host.request` make no lookup, and reach a host by its name wherever it runs.
 """
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Collection
 from functools import partial

@@ -7,8 +7,6 @@ The fate of each message is keyed noise (see `sim/noise.py`).  It can be recorde
 for other messages.  `PartialBroadcast` is an exception: it affects only broadcasts, and its decisions are not recorded as overrides.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from functools import partial
 from random import Random

@@ -3,8 +3,6 @@
 All safety properties must still hold.  A connected majority, if there is one, must still make progress.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from random import Random

@@ -1,7 +1,5 @@
 """The fault that pauses a process and resumes it later."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from functools import partial
 from typing import TYPE_CHECKING, ClassVar

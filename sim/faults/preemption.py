@@ -1,7 +1,5 @@
 """The fault that preempts threads at one place.  The shrinker uses it in place of random preemptions."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING
 

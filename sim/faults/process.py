@@ -1,7 +1,5 @@
 """Faults of a host's resources: a replaced disk, a starved CPU and a shortage of memory."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from functools import partial
 from random import Random

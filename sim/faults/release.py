@@ -4,8 +4,6 @@ Its steps wait for each other: a job may rely on the hosts before it, and the ho
 So the steps are timers and not ends of a fault, which the recovery phase would call all at once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterator
 from functools import partial
 from typing import TYPE_CHECKING

@@ -4,8 +4,6 @@ Generators give each fault a duration instead.  A script does not know in advanc
 action of its own.  Like any fault, these do nothing if they do not apply, so every subset of a schedule stays valid.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import TYPE_CHECKING, ClassVar
 

@@ -1,7 +1,5 @@
 """The fault that asks a process to shut down, and kills it only if it takes too long."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from functools import partial
 from math import inf

@@ -5,8 +5,6 @@ truncation, a prefix survives in each sector.  Under `ext4` the journal decides 
 and only overwrites are independent.  These rules must match `Pending.select`; a test compares the two by brute force.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from itertools import product

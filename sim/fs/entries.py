@@ -1,7 +1,5 @@
 """Look at the entries of a host's file system from outside, without changing anything."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from functools import partial
 from typing import NamedTuple

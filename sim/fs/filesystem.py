@@ -4,8 +4,6 @@ Programs read the cached state.  Every change stays pending until a sync makes i
 takes along.  The callers resolve paths and check that an operation is valid, so nothing here fails.
 """
 
-from __future__ import annotations
-
 import stat
 from copy import deepcopy
 from math import inf

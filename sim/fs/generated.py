@@ -1,7 +1,5 @@
 """Nodes whose content is computed when a program looks at them, as in `/proc`.  They are read-only, and are not on the disk."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from functools import cached_property
 from zlib import crc32

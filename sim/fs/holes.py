@@ -3,8 +3,6 @@
 A file's *edges* are sorted block numbers.  A hole begins at each even place and ends before the next edge.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 
 __all__ = ["is_hole", "list_holes", "mark_blocks"]

@@ -4,8 +4,6 @@ A change is atomic: a rename survives with both of its names or with neither.  I
 entries, and never survives without them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 
 import msgspec

@@ -4,8 +4,6 @@ The memory is private to the simulating process, so that a crash sweep can fork 
 into it are found by comparing it with the file, which the file system does before each disk operation and when the process ends.
 """
 
-from __future__ import annotations
-
 import ctypes
 import weakref
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The names of the persistence models, which decide what a power loss can do to a disk."""
 
-from __future__ import annotations
-
 __all__ = ["EXT4", "LEGACY", "MODELS", "POSIX"]
 
 POSIX = "posix"

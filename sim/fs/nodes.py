@@ -1,7 +1,5 @@
 """Files, directories and symbolic links, each with the state that programs see and the state that is durable."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from operator import attrgetter
 

@@ -1,7 +1,5 @@
 """Resolve a path as Linux does, one component at a time; see path_resolution(7)."""
 
-from __future__ import annotations
-
 import errno
 import os
 from posixpath import normpath

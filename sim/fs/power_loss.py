@@ -17,8 +17,6 @@ needs is lost.  A write takes along the earlier writes to its sector and the fil
 ordered with the names, and an append takes along the file's earlier appends and all earlier names.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple

@@ -4,8 +4,6 @@ A content is a plain `bytearray` until a change skips `LARGE` bytes, so small fi
 equality, slices and hashes depend only on the bytes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from hashlib import blake2b
 from io import BytesIO

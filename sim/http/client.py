@@ -4,8 +4,6 @@ Each call opens its own connection.  On a reused connection, a server that died 
 httpx is imported at the first call, because most scenarios never need it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Collection, Iterator, Mapping

@@ -4,8 +4,6 @@ httpx sends a write again after 307 and 308, and after 301 unless it is a POST. 
 302 and 303 both for a receipt and to turn a write away, as with a login page.  So only the user can say that one acknowledges the write.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:

@@ -4,8 +4,6 @@ Such a body has no length, so a server that dies cuts it short without an error.
 and the headers have arrived whole, and still acknowledge a write.  So the outcome becomes unknown only when the operation reads the body.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from functools import partial

@@ -9,8 +9,6 @@ counter grows while it is active.  A fault that watches nothing is effective whe
 This is bookkeeping only: it adds no event and nothing to the digest.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Protocol

@@ -10,8 +10,6 @@ A **job** is a host that a version names and whose program returns, such as a mi
 looks like a job at first, because its program in `hosts` is a placeholder that returns.  But the version's program keeps serving.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from functools import cached_property
 from typing import Any, Protocol

@@ -1,7 +1,5 @@
 """Resolve fault targets to machines, and inject armed faults when a host hits a boundary."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Protocol
 

@@ -6,8 +6,6 @@ changed while a world is driven.
 Cost: one write per function each time that driving starts and stops, and half a microsecond for each call of a real function in between.
 """
 
-from __future__ import annotations
-
 import os
 import posix
 import sys

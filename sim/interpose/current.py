@@ -1,7 +1,5 @@
 """The functions of `engines/driving.py`, with the types that code above `Machine` needs."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Protocol, cast
 

@@ -9,8 +9,6 @@ line.  `foreign.py` reports calls through `ctypes` in the same way, and `c_calls
 code that reads real clocks or entropy.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import sys

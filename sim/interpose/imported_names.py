@@ -7,8 +7,6 @@ the originals too.  A name from `lazy from` counts as a reference, because it ma
 Cost: one pass over each module, and a few lookups per reference each time that driving starts and stops.
 """
 
-from __future__ import annotations
-
 import asyncio
 import atexit
 import sys

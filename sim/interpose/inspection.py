@@ -1,7 +1,5 @@
 """Recognize the frames and objects of the replacements, for tools that trace a host or read its stack."""
 
-from __future__ import annotations
-
 import sys
 from _thread import LockType, RLock
 from builtins import id  # noqa: A004  # the replacement for hosts is slower

@@ -6,8 +6,6 @@ a world is driven.
 Cost: 0.2 microseconds per call while a world is driven.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -5,8 +5,6 @@ The n-th machine in order of declaration, counting from 1, is `10.0.x.y` and `fd
 An IPv4-mapped address such as `::ffff:10.0.0.1` is stored as IPv4.
 """
 
-from __future__ import annotations
-
 import socket
 from functools import lru_cache
 from ipaddress import IPv4Address, IPv6Address, ip_address

@@ -1,7 +1,5 @@
 """UDP sockets."""
 
-from __future__ import annotations
-
 import socket as stdlib
 from collections import deque
 from errno import EDESTADDRREQ, EINVAL, EMSGSIZE, ENOTCONN, EPIPE

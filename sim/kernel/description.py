@@ -4,8 +4,6 @@ A description is closed when its last reference goes.  Descriptors are reference
 therefore neither wakes a thread that is blocked on it, nor ends its connection before that thread's call returns.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Awaitable, Callable, Iterable
 from errno import EINVAL

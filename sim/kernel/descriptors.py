@@ -1,7 +1,5 @@
 """The descriptors of a process's sockets, pipes and epoll objects, and the limit that they share with its files."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from errno import EBADF, EMFILE
 from heapq import heappop, heappush

@@ -1,7 +1,5 @@
 """The errors of simulated system calls, and CPython's checks of their arguments."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable
 from errno import EINVAL, EOPNOTSUPP

@@ -2,8 +2,6 @@
 
 # ruff: noqa: D102  # the classes that implement these protocols document their members
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Protocol

@@ -3,8 +3,6 @@
 Routing chooses only the machine.  Segments keep their loopback addresses, and travel over the link between the two hosts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, NamedTuple
 

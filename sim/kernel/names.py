@@ -4,8 +4,6 @@ A host finds `localhost` and its own name in its own files, so those lookups are
 other names.  Faults can make that resolver unavailable to a host, or let it return an address that a host has left.
 """
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress

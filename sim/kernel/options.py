@@ -1,7 +1,5 @@
 """Socket options.  An option takes effect, or is stored because no program could observe its effect in the simulation, or is refused."""
 
-from __future__ import annotations
-
 import select
 import socket
 import struct

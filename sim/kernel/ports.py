@@ -1,7 +1,5 @@
 """Rules for binding sockets to ports and for matching wildcard addresses."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 from zlib import crc32
 

@@ -1,7 +1,5 @@
 """TCP segments and UDP datagrams.  They travel over the same links as messages and suffer the same faults."""
 
-from __future__ import annotations
-
 from functools import lru_cache
 from typing import TYPE_CHECKING
 

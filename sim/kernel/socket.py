@@ -1,7 +1,5 @@
 """The kernel's side of a socket: what all kinds share.  The program's object is in `sim/interpose/network/host_socket.py`."""
 
-from __future__ import annotations
-
 import socket as stdlib
 import stat
 import struct

@@ -1,7 +1,5 @@
 """The network stack of one machine: its ports and connections, and the routing of segments to them."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from errno import EADDRINUSE, EADDRNOTAVAIL, ECONNREFUSED, ENETUNREACH

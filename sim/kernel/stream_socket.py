@@ -1,7 +1,5 @@
 """TCP sockets: their states, and the system calls that change them.  The protocol is in `tcp.py`."""
 
-from __future__ import annotations
-
 import socket as stdlib
 from errno import EADDRINUSE, EALREADY, ECONNABORTED, ECONNRESET, EINPROGRESS, EINVAL, EISCONN, ENOTCONN, EPIPE
 from select import POLLERR, POLLHUP, POLLIN, POLLOUT, POLLRDNORM, POLLWRNORM

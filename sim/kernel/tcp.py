@@ -21,8 +21,6 @@ Observable differences from Linux:
 - Each segment is retransmitted separately.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from errno import EAGAIN, ECONNREFUSED, ECONNRESET, EPIPE, ETIMEDOUT
 from math import inf

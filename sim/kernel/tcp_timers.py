@@ -4,8 +4,6 @@ Keep-alive watches only a connection that has nothing to deliver, and the user t
 notice a dead peer soon.  `tests/sim/conformance/test_timer_conformance.py` compares them with Linux.
 """
 
-from __future__ import annotations
-
 from errno import ECONNRESET, ETIMEDOUT
 from functools import partial
 from math import inf

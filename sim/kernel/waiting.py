@@ -1,7 +1,5 @@
 """Tasks that wait for sockets.  As in trio, a socket has at most one reader and one writer.  Any number of pollers can watch it."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import trio

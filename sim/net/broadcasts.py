@@ -4,8 +4,6 @@ The simulator has no broadcast primitive.  A *broadcast* consists of the message
 virtual instant.  Its fate depends only on the run's seed, the sender and that instant, not on the order of the sends.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ..noise import keyed_integer

@@ -1,7 +1,5 @@
 """Simulate a flipped bit in a message that has no checksum."""
 
-from __future__ import annotations
-
 from typing import Any, cast
 
 from ...properties.history import Value

@@ -4,8 +4,6 @@ A partition of n hosts cuts about n * n / 2 links.  They are stored as one set o
 and healing take linear time.  Only the history and the digest list each link.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from functools import lru_cache
 from itertools import chain, product, repeat

@@ -4,8 +4,6 @@ Several faults can affect a link at once.  Delays add up and the lowest bandwidt
 reordering combine as independent events.  For other effects the largest value applies.  An unaffected link has no object and costs nothing.
 """
 
-from __future__ import annotations
-
 from math import fsum, inf
 from typing import TYPE_CHECKING
 

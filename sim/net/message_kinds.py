@@ -5,8 +5,6 @@ name and words.  Flags and empty fields are added, because a refusal differs fro
 guess only makes faults less well aimed.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Hashable, Sequence
 from typing import Any

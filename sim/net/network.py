@@ -8,8 +8,6 @@ it arrives.  Faults can also delay, drop, duplicate or hold the messages of a li
 Without noise or faults, every link has the same latency, loses nothing and preserves order.
 """
 
-from __future__ import annotations
-
 from bisect import bisect
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping

@@ -13,8 +13,6 @@ of one copy, and its traffic for the shared name goes as follows:
 Both copies share the cuts and link faults of the original.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple

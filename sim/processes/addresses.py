@@ -1,7 +1,5 @@
 """Convert socket addresses between C's format and the simulated kernel's."""
 
-from __future__ import annotations
-
 import socket
 import struct
 from errno import EAFNOSUPPORT, EINVAL

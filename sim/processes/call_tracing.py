@@ -3,8 +3,6 @@
 The question is at the start of the memory that a host's processes share.  So it follows each fork and exec, and needs no zygote of its own.
 """
 
-from __future__ import annotations
-
 import mmap
 import os
 from collections.abc import Callable, Mapping

@@ -1,7 +1,5 @@
 """Let a fault that damages a simulated disk damage the real files of a process host.  Cost: linear in the size of its folder."""
 
-from __future__ import annotations
-
 import errno
 from pathlib import Path
 

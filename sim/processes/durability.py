@@ -5,8 +5,6 @@ directory were synced at once.  POSIX allows each result, but a lost rename is n
 would hold a whole database in memory twice.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterable
 from contextlib import suppress

@@ -4,8 +4,6 @@
 its run without changing the digest.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import sys

@@ -1,7 +1,5 @@
 """The errors of process hosts."""
 
-from __future__ import annotations
-
 from pathlib import PurePosixPath
 
 from ..base.user_errors import AuthorError

@@ -4,8 +4,6 @@ A child process is judged like an executor job.  Its failed assertion is a crash
 expect it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from enum import StrEnum, auto

@@ -1,7 +1,5 @@
 """The faults that cannot apply to a process host, because it uses real files and real memory."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from .. import faults

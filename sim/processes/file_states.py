@@ -1,7 +1,5 @@
 """Describe real files by their content, to find out whether a result that depends on them is current."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import re

@@ -4,8 +4,6 @@ All folders of a process are inside one temporary folder.  A small shell process
 happens after SIGKILL.  Folders are reused, and restoring a snapshot writes only the files that differ.
 """
 
-from __future__ import annotations
-
 import atexit
 import os
 import shutil

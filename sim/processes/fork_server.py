@@ -4,8 +4,6 @@ A **fork server** is a program that has been loaded, and has stopped before it d
 fork of it.  `library/start.c` is the other side.
 """
 
-from __future__ import annotations
-
 import _socket
 import fcntl
 import os

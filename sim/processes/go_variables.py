@@ -1,7 +1,5 @@
 """Find the caller's environment variables that a Go executable names.  `library/variables.c` hides the others from it."""
 
-from __future__ import annotations
-
 import mmap
 import os
 import re

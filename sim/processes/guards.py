@@ -1,7 +1,5 @@
 """Find out which of a host's limits the kernel cannot enforce.  `library/confine.c` applies them."""
 
-from __future__ import annotations
-
 import ctypes
 import sys
 from functools import cache

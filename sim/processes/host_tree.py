@@ -1,7 +1,5 @@
 """Show the folder of a process host over the real file system, as `library/paths.c` does."""
 
-from __future__ import annotations
-
 import os
 import re
 import stat

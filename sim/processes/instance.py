@@ -1,7 +1,5 @@
 """The real files and processes of one machine, over all its incarnations."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections import deque

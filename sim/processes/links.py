@@ -3,8 +3,6 @@
 Data moves only while the receiver has room, so a peer that does not read blocks the sender, as on a real network.
 """
 
-from __future__ import annotations
-
 import _socket
 import fcntl
 import socket

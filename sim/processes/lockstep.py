@@ -8,8 +8,6 @@ This module uses the real operating system, so a host must call it inside `outsi
 Cost: three system calls for each message, and one more after each turn.  A run can have 100,000 turns, so their path avoids Python calls.
 """
 
-from __future__ import annotations
-
 import _socket
 import errno
 import os

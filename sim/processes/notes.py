@@ -1,7 +1,5 @@
 """Act on the notes of a host's processes.  A note is a kind, a space and a text."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from errno import EACCES, ENOSYS

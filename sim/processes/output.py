@@ -1,7 +1,5 @@
 """Read the pipes of a host's processes: their output, and the notes of the preloaded library and of `guest/`."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The base class of host programs that run as process hosts."""
 
-from __future__ import annotations
-
 import signal
 from abc import ABC, abstractmethod
 from collections.abc import Collection, Mapping

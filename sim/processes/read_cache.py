@@ -7,8 +7,6 @@ members are the result's files.  An entry that cannot be read counts as absent.
 Each checkout writes its own entry, and can use the entries of other checkouts.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

@@ -1,7 +1,5 @@
 """Find out where a stuck process is.  The signals for that disturb it, so its run must end afterwards."""
 
-from __future__ import annotations
-
 import mmap
 import os
 import signal

@@ -11,8 +11,6 @@ Schedules and traces spell a scheduling point `step`, as in these two names and 
 Cost: one exchange with the process per point.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator

@@ -3,8 +3,6 @@
 The world has no noise and a fixed seed.  Its result is therefore the same in every process, even if a schema calls `now()` or `random()`.
 """
 
-from __future__ import annotations
-
 import traceback
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager

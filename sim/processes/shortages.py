@@ -1,7 +1,5 @@
 """Recognize that the real machine has less of something than a process host is told, which is never the program's failure."""
 
-from __future__ import annotations
-
 import errno
 import os
 import resource

@@ -1,7 +1,5 @@
 """Format a host's sockets as the files `tcp`, `tcp6`, `udp` and `udp6` of `/proc/net`.  Queues and timers are shown as 0."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Describe the stacks that `faulthandler` writes in a process host."""
 
-from __future__ import annotations
-
 import linecache
 import re
 from collections.abc import Callable, Iterable, Sequence

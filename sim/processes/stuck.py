@@ -1,7 +1,5 @@
 """Notice a process that does not end its turn.  Like the watchdog, this depends on the speed of the machine."""
 
-from __future__ import annotations
-
 import os
 import select
 import time

@@ -6,8 +6,6 @@ is unread.  As on Linux, a periodic timer costs nothing until it is read, and th
 This module uses the real operating system, so a host must call it inside `outside`.
 """
 
-from __future__ import annotations
-
 import os
 import struct
 from contextlib import suppress

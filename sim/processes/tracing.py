@@ -1,7 +1,5 @@
 """Decide whether the notes of a command show everything that it has read."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Find out whether this machine can trap the system calls that bypass glibc.  `library/traps.c` does that."""
 
-from __future__ import annotations
-
 import ctypes
 import os
 import re

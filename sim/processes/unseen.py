@@ -4,8 +4,6 @@ A program that changes a file unseen may sync it unseen too.  So that file and i
 fail.  A power loss then has not tested that file, so the run is `unknown`.  All other files keep their pending changes.
 """
 
-from __future__ import annotations
-
 import os
 import stat
 from collections.abc import Collection

@@ -1,7 +1,5 @@
 """Record the real working folder and process id of a marked test under fixed names, so that its runs have one digest everywhere."""
 
-from __future__ import annotations
-
 import os
 import re
 

@@ -8,8 +8,6 @@ so the schedule keeps its answer for each period of validity.  A replay reuses t
 about a new one.  One stored date or offset could not serve both.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Literal, NamedTuple
 

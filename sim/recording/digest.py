@@ -8,8 +8,6 @@ microseconds per field.
 The hash after each block is kept.  Comparing these hashes locates the first block in which two runs differ.
 """
 
-from __future__ import annotations
-
 import marshal
 from hashlib import blake2b
 

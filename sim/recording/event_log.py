@@ -9,8 +9,6 @@ Every event has a position in one sequence, its **global index**.  There are thr
 Indices do not depend on tracing, so an index from an untraced run names the same event in a traced replay.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any, Protocol

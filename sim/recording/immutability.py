@@ -4,8 +4,6 @@ A small value is checked item by item.  A large one is checked level by level, w
 recent one, such as a growing log, only the new items are checked.
 """
 
-from __future__ import annotations
-
 import gc
 import struct
 from collections.abc import Sequence

@@ -6,8 +6,6 @@ those hold the history and the dead hosts.
 This is a Python warning and not a doubt, because a cache is filled by the first run of a process, whose record is often discarded.
 """
 
-from __future__ import annotations
-
 import gc
 import sys
 import warnings

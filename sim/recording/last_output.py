@@ -1,7 +1,5 @@
 """Select the output that explains why a program has exited."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Sequence
 

@@ -4,8 +4,6 @@ A property is user code and may raise.  That is neither a violation nor a host c
 property, the user's source line, the cause and the event being checked.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from ...properties._support.interruption import CheckScope, Interrupted

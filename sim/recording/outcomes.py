@@ -1,7 +1,5 @@
 """The entries of a record that the lower layers create: fault outcomes, log lines and handled errors."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import StrEnum
 from typing import NamedTuple

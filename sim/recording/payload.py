@@ -6,8 +6,6 @@ The bytes serve only the digest and the size of a message.  They are msgpack whe
 depend on that.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping
 from typing import Any

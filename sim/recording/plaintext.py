@@ -4,8 +4,6 @@ The random number in a client's first message identifies a session, both at its 
 the records that end in it.  If the sender is a process host, the segment gets its plaintext when an in-process host reads it.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Mapping
 from typing import NamedTuple, Protocol

@@ -1,7 +1,5 @@
 """Find the calls of `host.disk.write` that seem meant to replace a file, but leave the end of its old content."""
 
-from __future__ import annotations
-
 from ..fs.sparse import Content
 from .outcomes import HandledError, Handling
 

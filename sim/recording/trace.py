@@ -7,8 +7,6 @@ so an index in a verdict names the same event in the trace.
 events on each host together give Lamport's happened-before relation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 import msgspec

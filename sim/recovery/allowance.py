@@ -11,8 +11,6 @@ The allowance never changes a run or a verdict.  A run that stays within it equa
 record, so that no measurement keeps a part of it, and the search defers its schedule (`explore/campaign/driver.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar

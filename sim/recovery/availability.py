@@ -12,8 +12,6 @@ One shard can stall while the others serve.  So each operation is then checked a
 any other key that got no answer.  Any answer ends that check, because the state of a key may explain a failed call.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager

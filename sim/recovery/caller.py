@@ -1,7 +1,5 @@
 """Make calls that are not actions of the schedule, and wait between them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import cached_property, partial

@@ -1,7 +1,5 @@
 """The facts of one finished run that the checks of `NoHang` share, and the reruns that they can make."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 A call that goes wrong in both runs is *excused*, because the faults are not its cause.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ unknown outcome may have taken effect, and overlapping calls may have done so in
 too, and looks again.  That shows whether an operation removes a key, whatever its name is.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from math import inf
 

@@ -10,8 +10,6 @@ But no other run can show that it survives this kind of fault, and an `fsync` th
 | running hosts stay silent | `unknown` | excused, a warning if no run recovers |
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from ...properties.verdict import Verdict

@@ -9,8 +9,6 @@ Workers are counted over all hosts, because a leader's threads move with its rol
 the system needs a thread.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator
 from contextlib import AbstractContextManager

@@ -8,8 +8,6 @@ last experiment keeps their times, and pauses the other hosts just after them.  
 recovers, it had all the state that it needed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from itertools import combinations, islice, pairwise
 

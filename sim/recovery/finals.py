@@ -1,7 +1,5 @@
 """Call the `final` operations, once for each combination of their listed arguments."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from itertools import count, product
 

@@ -1,7 +1,5 @@
 """Word the verdicts and doubts of `NoHang`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 

@@ -13,8 +13,6 @@ A revocation is meant to make hosts fail some calls.  So a run with a theft is c
 the harm of the other faults.  One without it shows the harm of the theft, where a failed call is never a violation.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import replace

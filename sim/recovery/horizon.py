@@ -1,7 +1,5 @@
 """End the replay behind a question early, at the `Horizon` of its options."""
 
-from __future__ import annotations
-
 from math import inf
 
 from ...properties.history import OK, Outcome

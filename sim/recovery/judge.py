@@ -6,8 +6,6 @@
 3. **Mark.**  Every path ends in one finding, which `_add_finding` turns into the record's mark, verdict or doubt.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager
 from functools import partial

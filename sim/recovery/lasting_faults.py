@@ -3,8 +3,6 @@
 These conditions are checked in the run itself, so they hold for every schedule that a shrinker or a user makes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from math import inf
 

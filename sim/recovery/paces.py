@@ -1,7 +1,5 @@
 """The paces at which `NoHang` calls a system.  A faulty run and its control run get the same pace, so that their tables can be compared."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import cycle, islice
 from math import inf

@@ -1,7 +1,5 @@
 """Choose the arguments of probes from the calls that a run has made."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import count
 from random import Random

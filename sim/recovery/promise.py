@@ -1,7 +1,5 @@
 """Decide whether a run owes recovery, and within what time.  Both follow from the scenario and from the faults that have struck."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable
 from enum import Enum, auto
 from math import inf

@@ -8,8 +8,6 @@ A fault may wait for the boundary `READ_BACK`.  The faults then end, the keys ar
 phase begins and reads the keys again.  So properties can still rely on a recovery phase without faults.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import product
 from typing import NamedTuple

@@ -8,8 +8,6 @@ The silence between two rounds can mask a stall too.  A circuit breaker whose ti
 production.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from itertools import groupby, pairwise, repeat, takewhile
 from statistics import median_low

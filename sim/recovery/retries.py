@@ -4,8 +4,6 @@ A scenario never promises that a `unique` value may be used twice.  So the resul
 duplicate of a request that no fault has touched.  That needs no further run, because the faults have ended.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ...properties.history import Operation

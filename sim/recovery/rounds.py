@@ -4,8 +4,6 @@ The first round is short, because a healthy system needs no other.  Later rounds
 Clients that choose a host at random would otherwise miss a dead one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Container, Iterable, Sequence
 from collections.abc import Set as AbstractSet
 from copy import copy

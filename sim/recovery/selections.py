@@ -4,8 +4,6 @@ A selection costs a rerun.  A search therefore needs a sign of a stall, which th
 so it probes every write alone that it has not seen working.  The choice only aims: the rerun and its control run decide.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import takewhile
 from math import inf

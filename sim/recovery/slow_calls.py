@@ -4,8 +4,6 @@ Rounds are bursts, so they can trip a rate limit or a circuit breaker in the con
 ends after a rest, whereas a missing key or a used idempotency key stays as it is.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ...properties.history import FAIL, OK

@@ -6,8 +6,6 @@ crash is intercepted as it happens.  Up to the first change, the run is the same
 A plan may instead keep the crashes up to some time, and then pause the other hosts.  `experiment.py` says what that shows.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Describe what the hosts of a stalled system do again and again."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable
 from dataclasses import dataclass, field
 

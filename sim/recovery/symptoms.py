@@ -1,7 +1,5 @@
 """Describe the state of hosts that do not answer."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ...properties.history import Event, Incident

@@ -1,7 +1,5 @@
 """Probe a system at a given pace, and return the table of its answers.  Every check of `NoHang` calls the system through `probe`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from math import inf
 from typing import NamedTuple

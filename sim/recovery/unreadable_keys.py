@@ -1,7 +1,5 @@
 """Judge the acknowledged keys that cannot be read after the faults."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 

@@ -5,8 +5,6 @@ that pool.  Its values depend on the version of Hypothesis.  Saved schedules car
 Only a secret is stored as its position in `list_choices`.
 """
 
-from __future__ import annotations
-
 import json
 import warnings
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """`unique` and `any_key`, which stand for arguments whose values depend on the other calls of a schedule."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -3,8 +3,6 @@
 `seed = 7` on a scenario may be a misplaced option or the user's own constant.  Only its use can distinguish the two.
 """
 
-from __future__ import annotations
-
 import ast
 import inspect
 import sys

@@ -1,7 +1,5 @@
 """The handle that an operation gets for its host."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

@@ -3,8 +3,6 @@
 The annotated attributes are the one table of settings.  `scenario/settings.py` derives the arguments of the pytest marker from it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from datetime import date
 from typing import TYPE_CHECKING, Any, ClassVar, Self

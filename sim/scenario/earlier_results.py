@@ -4,8 +4,6 @@ A reference counts back from the latest result, so every subset of a schedule st
 module, so neither may be renamed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass

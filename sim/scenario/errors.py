@@ -1,7 +1,5 @@
 """The error for a mistake in a scenario."""
 
-from __future__ import annotations
-
 from ...properties._secrets.masking import mask
 
 __all__ = ["ScenarioError"]

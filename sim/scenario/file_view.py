@@ -1,7 +1,5 @@
 """A read-only view of a host's files, for the thief, rules, invariants and scripts."""
 
-from __future__ import annotations
-
 import errno
 import os
 import posixpath

@@ -4,8 +4,6 @@ The order of a set of strings depends on `PYTHONHASHSEED`, which Python reads on
 makes runs differ between processes, unless all of them have the same seed.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 

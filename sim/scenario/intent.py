@@ -1,7 +1,5 @@
 """Read and check `wall_clock_start` and `release_jobs`, which schedules store in another form."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import UTC, date, datetime, time
 from math import floor

@@ -4,8 +4,6 @@ An operation's declared `effect` decides.  Without one, this module guesses from
 operations are called and which doubts a summary has.  Whether a missing key is lost is decided by experiment (`recovery/control.py`).
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping, Sequence
 from functools import cache

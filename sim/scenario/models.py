@@ -1,7 +1,5 @@
 """Tell a scenario's properties what a history lacks: the names of arguments, the declared rejections, and the programs of the hosts."""
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Protocol, Self, TypeGuard

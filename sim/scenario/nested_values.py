@@ -1,7 +1,5 @@
 """Visit and replace the leaves in the snapshots of arguments."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from operator import is_
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Declare the client operations of a scenario, and collect them from its class."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Mapping, MutableMapping
 from enum import StrEnum

@@ -5,8 +5,6 @@ A source yields **templates**, such as `("append", any_key, unique)`.  Schedules
 yields a value, so the source's **layout** learns the places from its examples.  A value that they do not explain is never edited.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from contextlib import suppress

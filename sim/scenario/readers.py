@@ -4,8 +4,6 @@ A monitor need not declare the names that it reads, and most receive all observa
 every look-up.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from ...properties.history import Incident, Observe, Value

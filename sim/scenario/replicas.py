@@ -1,7 +1,5 @@
 """Find the hosts of a scenario that run the same program."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from functools import partial

@@ -5,8 +5,6 @@ when they are read.  The shrinker skips this check.  Boundary names are checked 
 misspelt boundary is reported as `never-reached`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Declare the set-ups of a scenario, and collect them from its class.  `workload/set_ups.py` runs them."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ There is one table of settings: the annotated attributes of `Scenario`.  A marke
 its attributes.  This module lists only the settings that the marker does *not* take, so that it cannot forget a new one.
 """
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Iterator
 from typing import NamedTuple

@@ -3,8 +3,6 @@
 The digest omits these events.  They follow from the thief's messages and observations, which it has.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from functools import partial

@@ -1,7 +1,5 @@
 """Draw the two kinds of transaction that `Isolation` checks.  Source: Elle (Kingsbury & Alvaro 2020)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import product
 

@@ -1,7 +1,5 @@
 """Find and number the `unique` values in the arguments of calls, at any depth.  Numbers and texts share one sequence."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import count
 

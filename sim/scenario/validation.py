@@ -4,8 +4,6 @@ A mistake such as `faults = faults.kills` without the call would otherwise raise
 such as `fault = faults.kills()` would silently inject nothing.
 """
 
-from __future__ import annotations
-
 import inspect
 import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -3,8 +3,6 @@
 A variant is a subclass and never a patch, so that several can run in one process.
 """
 
-from __future__ import annotations
-
 import importlib
 import re
 from collections.abc import Callable, Mapping

@@ -1,7 +1,5 @@
 """Read the keys and rows that the servers of a finished run hold."""
 
-from __future__ import annotations
-
 import json
 import re
 import socket

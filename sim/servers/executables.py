@@ -1,7 +1,5 @@
 """Find a server's executable and its version."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

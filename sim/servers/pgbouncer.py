@@ -1,7 +1,5 @@
 """PgBouncer as a host program."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING

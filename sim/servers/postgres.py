@@ -1,7 +1,5 @@
 """PostgreSQL as a host program."""
 
-from __future__ import annotations
-
 import os
 import re
 import signal

@@ -1,7 +1,5 @@
 """The empty database cluster that `initdb` creates.  It takes seconds, so it is kept in the user's cache."""
 
-from __future__ import annotations
-
 import hashlib
 import shutil
 import tempfile

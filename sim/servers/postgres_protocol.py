@@ -1,7 +1,5 @@
 """The little of PostgreSQL's protocol that a host needs: logins under any name, and simple queries for the schema."""
 
-from __future__ import annotations
-
 import re
 import socket
 import struct

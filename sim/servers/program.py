@@ -1,7 +1,5 @@
 """The base class of host programs that run a real server."""
 
-from __future__ import annotations
-
 import hashlib
 from abc import abstractmethod
 from collections.abc import Collection, Mapping

@@ -1,7 +1,5 @@
 """Redis or Valkey, and their Sentinel, as host programs."""
 
-from __future__ import annotations
-
 import socket
 import time
 from collections.abc import Mapping

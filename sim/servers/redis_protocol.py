@@ -1,7 +1,5 @@
 """The little of Redis's protocol that a host needs: logins with any password, and an `INFO` that repeats."""
 
-from __future__ import annotations
-
 import re
 
 from ..processes.links import Handshake

@@ -1,7 +1,5 @@
 """Find the servers that replicate each other, and report their roles."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 

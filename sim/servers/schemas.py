@@ -1,7 +1,5 @@
 """Apply each kind of PostgreSQL schema, as the client of a setup world."""
 
-from __future__ import annotations
-
 import inspect
 import os
 import time

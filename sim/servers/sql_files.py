@@ -1,7 +1,5 @@
 """Load an SQL file with the server's own psql, and judge its errors."""
 
-from __future__ import annotations
-
 import codecs
 import re
 from pathlib import Path

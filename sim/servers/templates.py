@@ -1,7 +1,5 @@
 """Prepare a server's files in a setup world, which has the server and one client."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from copy import copy
 from pathlib import Path

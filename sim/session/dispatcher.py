@@ -7,8 +7,6 @@ An action that cannot be executed stays in the list, with the reason in `missed`
 dropping one would shift the rest.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from msgspec.structs import replace

@@ -3,8 +3,6 @@
 Simulated and real runs wait and call in different ways.  Both take their decisions from here, so that their verdicts agree.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from typing import Protocol
 

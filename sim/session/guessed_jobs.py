@@ -4,8 +4,6 @@ Such a file does not say which hosts were jobs.  Its run took each host that had
 service.  The replay must decide in the same way, so this module does not change.  No new run uses it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 from inspect import isfunction, ismethod

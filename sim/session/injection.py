@@ -1,7 +1,5 @@
 """Inject and end faults.  A fault can be user code, so its exceptions are reported as a one-line `FaultError`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING

@@ -7,8 +7,6 @@ A fault that does not apply, or whose boundary is never reached, is recorded and
 and the remaining ones must still be a valid schedule.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from msgspec.structs import replace

@@ -1,7 +1,5 @@
 """The interface through which a session plays the state machine that its schedule names."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, Protocol, runtime_checkable
 

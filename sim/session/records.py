@@ -4,8 +4,6 @@ A record outlives its world: workers send it to other processes, and the probes 
 world's lists and counters are copied here, and the record has no reference to a machine.
 """
 
-from __future__ import annotations
-
 from ...properties.history import History, Value
 from ..record import ENDED, Record, Statistics
 from ..schedule import Schedule

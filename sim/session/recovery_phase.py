@@ -12,8 +12,6 @@ The phase is not made of actions.  If it were, the shrinker could delete a resta
 hosts are down.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from math import ceil
 from typing import Any

@@ -1,7 +1,5 @@
 """Show an ended session to `recovery/judge.py`, and make the reruns that it asks for."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from functools import partial

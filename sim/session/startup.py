@@ -6,8 +6,6 @@ saved schedule therefore replays with the same values after the scenario's defau
 The world is a lower layer than scenarios and schedules.  It gets their options as one frozen `WorldConfig`, which is built here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from ...properties.history import Value

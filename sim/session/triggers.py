@@ -8,8 +8,6 @@ that is, written down as an ordinary action with its time, host and injection po
 Cost: about two microseconds for each send, delivery and disk operation, from the first triggered action on.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Hashable
 from functools import partial

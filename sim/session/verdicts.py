@@ -8,8 +8,6 @@ An unlimited run may damage more hosts for good than the system tolerates.  Whet
 ended, so those properties get the history afterwards and are not monitored.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

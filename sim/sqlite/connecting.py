@@ -1,7 +1,5 @@
 """Open a SQLite database on a host's simulated disk, or on the real disk outside a simulation."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import apsw

@@ -7,8 +7,6 @@ SQLite and `sqlite3` know only OS threads, but simulated threads may share one. 
 - They raise any exception that a callback of the VFS could not pass through SQLite.
 """
 
-from __future__ import annotations
-
 import os
 import sqlite3
 import threading

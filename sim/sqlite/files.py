@@ -5,8 +5,6 @@ possibly new journal also syncs its directory.  A delete syncs the directory onl
 `synchronous=EXTRA`.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import weakref

@@ -1,7 +1,5 @@
 """Redirect `sqlite3.connect` for hosts.  The function is patched in place, so every name for it is affected."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from ..engines.patches import Patch

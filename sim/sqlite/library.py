@@ -3,8 +3,6 @@
 The structures are SQLite's public ones: sqlite.org/c3ref/vfs.html and sqlite.org/c3ref/io_methods.html.
 """
 
-from __future__ import annotations
-
 import _sqlite3
 import ctypes
 import posix

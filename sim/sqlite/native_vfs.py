@@ -6,8 +6,6 @@ SQLite also keeps the shared in-memory databases of different VFSs apart.
 No exception can pass through SQLite.  A callback returns an error code and leaves the exception in `calls.error`, for `connections.py`.
 """
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import os

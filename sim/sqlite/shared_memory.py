@@ -7,8 +7,6 @@ adds those four, and points the file to the copy.  SQLite detects them by `iVers
 The memory belongs to one incarnation of a host.  After a kill, the next connection rebuilds the index from the log, as after a real crash.
 """
 
-from __future__ import annotations
-
 import ctypes
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any

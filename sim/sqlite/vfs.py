@@ -1,7 +1,5 @@
 """An apsw VFS that stores files on the disk of the running host.  One VFS serves all hosts."""
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any

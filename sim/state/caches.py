@@ -1,7 +1,5 @@
 """Distinguish caches from state.  A cache holds only what every process would compute for itself, so sharing it is harmless."""
 
-from __future__ import annotations
-
 import gc
 import re
 import sys

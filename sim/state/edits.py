@@ -1,7 +1,5 @@
 """Notice the changes of a fixed set of holders, and carry a change over from one content of a holder to another."""
 
-from __future__ import annotations
-
 import gc
 from builtins import id  # noqa: A004  # its replacement during runs is several times slower
 from collections import Counter

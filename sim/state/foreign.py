@@ -6,8 +6,6 @@ that would break it.  So an object is **simple** if it consists of few of a pack
 and `shared.py` reports them, so this choice decides no verdict.
 """
 
-from __future__ import annotations
-
 import gc
 import sys
 from builtins import id  # noqa: A004  # its replacement during runs is several times slower

@@ -1,7 +1,5 @@
 """Read and write the content of mutable objects, without calling any code of the program."""
 
-from __future__ import annotations
-
 import functools
 import gc
 from collections import OrderedDict, deque

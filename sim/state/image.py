@@ -8,8 +8,6 @@ Nothing is copied or imported again.  A second import would break `match`, `exce
 and ignores closures.
 """
 
-from __future__ import annotations
-
 import gc
 import re
 import sys

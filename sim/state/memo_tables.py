@@ -9,8 +9,6 @@ The function may also compute the result itself, if the key has all its argument
 A store or a read-through cache has the same content, so the source decides.  Any other use of the dictionary makes it state.
 """
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Mapping

@@ -11,8 +11,6 @@ Every caller gets the result for its own key, whichever host called before.  The
 module's source.  Cost: one parse of each module whose globals have changed.
 """
 
-from __future__ import annotations
-
 import ast
 import logging
 import sys

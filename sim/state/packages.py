@@ -1,7 +1,5 @@
 """Classify top-level packages: whether they are installed, and whether they can be executed more than once in a process."""
 
-from __future__ import annotations
-
 import mmap
 import re
 import sys

@@ -4,8 +4,6 @@ Comparing all state around each check would cost more than the run.  So this fol
 of objects.  A module that is used as an object counts whole, and so does an installed package.  The result only decides a warning.
 """
 
-from __future__ import annotations
-
 import gc
 from collections.abc import Iterable, Iterator
 from itertools import islice

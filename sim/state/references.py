@@ -4,8 +4,6 @@ A function leads to the variables that it has captured, and to the globals and m
 references of every other object, because one caller must miss nothing and another must add nothing.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress

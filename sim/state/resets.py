@@ -4,8 +4,6 @@ Each entry was checked against the package's source: nothing else depends on its
 of a package's state can leave it inconsistent.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from typing import Any

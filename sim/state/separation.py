@@ -6,8 +6,6 @@ that invariants and scripts see what they would see in a usual run.
 Cost: one comparison per slice, and a few reads of each holder that has changed.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Hashable, Iterable
 from typing import Any

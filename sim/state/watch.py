@@ -4,8 +4,6 @@ The search starts at a module's globals.  It enters the module's classes, contai
 classes.  It is limited in depth and width.  Cost: about 0.3 ms per module to add it, and a tenth of that per comparison.
 """
 
-from __future__ import annotations
-
 import gc
 import sys
 from builtins import id  # noqa: A004  # its replacement during runs is several times slower

@@ -1,7 +1,5 @@
 """Block the calling thread of a host, whichever engine runs it."""
 
-from __future__ import annotations
-
 import asyncio
 from math import inf
 from typing import TYPE_CHECKING

@@ -3,8 +3,6 @@
 A buffered file holds a lock in C while its socket waits.  A second thread must not wait for that lock, so it waits for a simulated one.
 """
 
-from __future__ import annotations
-
 import _thread
 import io
 from collections.abc import Callable

@@ -5,8 +5,6 @@ thread, and control is handed over with locks.  That is about three times as slo
 `KILLPOINT_THREADS=real` or `greenlet` selects one.
 """
 
-from __future__ import annotations
-
 import _thread
 import asyncio
 import contextlib

@@ -1,7 +1,5 @@
 """Classify source files for preemption: the user's own, those of installed packages, and those that are never preempted."""
 
-from __future__ import annotations
-
 from enum import Enum, auto
 from types import FrameType
 from typing import NamedTuple

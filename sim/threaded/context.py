@@ -1,7 +1,5 @@
 """Find the simulated thread that is running."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -4,8 +4,6 @@ Coverage's `ctrace` and `pytrace` keep a stack of the running functions.  If thr
 thread on the file of another.  `sysmon` keeps no stack, and needs nothing.
 """
 
-from __future__ import annotations
-
 import sys
 import threading
 from builtins import id  # noqa: A004  # the replacement for hosts is slower

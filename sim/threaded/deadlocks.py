@@ -9,8 +9,6 @@ reported if they still exist at the end of the run.
 Cost: the length of the chain of holders for each blocking wait, and a look at all threads and tasks at the end of a run.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from math import inf

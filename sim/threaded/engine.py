@@ -1,7 +1,5 @@
 """Schedule the simulated threads of one incarnation.  Blocking code and asyncio run on them."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 from _thread import get_ident

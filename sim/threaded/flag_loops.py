@@ -5,8 +5,6 @@ of such a loop.  A new thread and its starter are watched until each of them wai
 starter's stack.  A loop **spins** if an iteration leaves the `Variables` of its stack unchanged.  Its lines then count as polls.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from math import inf
 from types import CodeType, FrameType

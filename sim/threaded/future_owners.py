@@ -4,8 +4,6 @@ A job of an executor is completed by the worker that runs it, or by any worker w
 whose closures lead to the task or job behind `wrap_future`, `run_in_executor`, `run_coroutine_threadsafe` and `shield`.
 """
 
-from __future__ import annotations
-
 import gc
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence

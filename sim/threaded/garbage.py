@@ -10,8 +10,6 @@ overwrites while a finalizer waits for a lock.  So this module takes the same st
 The memory is freed at the end of the run.  Cost: about a microsecond for each object that the run has created.
 """
 
-from __future__ import annotations
-
 import gc
 import sys
 import weakref

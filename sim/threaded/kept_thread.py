@@ -4,8 +4,6 @@ Only the program sees one thread.  The scheduler sees a new thread with a new nu
 names a thread by that number, so it stays with its call, and an idle client contends with no other thread.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from .thread import SimThread

@@ -3,8 +3,6 @@
 This uses a `sys.monitoring` tool, which is independent of debuggers and coverage.
 """
 
-from __future__ import annotations
-
 import sys
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from collections.abc import Callable, Iterable

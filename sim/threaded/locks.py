@@ -5,8 +5,6 @@ C types instead.  The holder of a lock is recorded in the incarnation's table, s
 order.
 """
 
-from __future__ import annotations
-
 import _thread
 import queue
 import threading

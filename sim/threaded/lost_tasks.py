@@ -10,8 +10,6 @@ can be reached is never destroyed.
 Cost: up to 0.3 ms per search for each task that the program has not stored, unless it is ready or waits for a timer.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import sys

@@ -19,8 +19,6 @@ meet a job in another run.  A marked test counts all visits, because its plans n
 Cost: a few microseconds per watched line, and only while threads contend and the run has preemptions.
 """
 
-from __future__ import annotations
-
 import sys
 from _thread import RLock
 from collections.abc import Iterator

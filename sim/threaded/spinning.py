@@ -5,8 +5,6 @@ never reach its end.  Other threads and tasks still get their turns, so the verd
 A loop whose variables change may be a finite batch, so it gets more time.
 """
 
-from __future__ import annotations
-
 import time
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Describe what the asyncio tasks of a host wait for.  A task can always be cancelled, so none of these waits is certain."""
 
-from __future__ import annotations
-
 import asyncio
 import weakref
 from collections.abc import Iterable, Mapping, Sequence

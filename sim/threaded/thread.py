@@ -1,7 +1,5 @@
 """One simulated thread, and the ways in which it waits."""
 
-from __future__ import annotations
-
 import sys
 import threading
 from collections.abc import Callable, Container, Iterable

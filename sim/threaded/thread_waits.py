@@ -5,8 +5,6 @@ third thread releases, as inside `Condition`.  A waiter needs the holder of such
 its stack calls `release`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ALL_COMPLETED
 from concurrent.futures.thread import _threads_queues

@@ -1,7 +1,5 @@
 """Check timeouts as CPython does, by giving them to a real lock that is free."""
 
-from __future__ import annotations
-
 from _thread import TIMEOUT_MAX, LockType, allocate_lock
 from typing import Any
 

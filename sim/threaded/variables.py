@@ -1,7 +1,5 @@
 """Find out whether a loop works or only waits, by comparing the variables of its stack at two moments.  None of the program's code runs."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable, Iterator
 from contextlib import suppress

@@ -4,8 +4,6 @@ The host interface is written once, as coroutines.  In a task they are awaited. 
 because every wait inside parks the thread instead of suspending the coroutine.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Coroutine, Generator
 from typing import Any

@@ -1,7 +1,5 @@
 """Decide which functions of an incarnation need events, because each event costs about a microsecond."""
 
-from __future__ import annotations
-
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Explain the failure of a plain function that calls trio before it returns its coroutine."""
 
-from __future__ import annotations
-
 import traceback
 
 __all__ = ["advise_async_def"]

@@ -4,8 +4,6 @@ Source files are not enough.  A factory, a fixture or a data file can give one c
 scenario's attributes, and the closures and globals of the user's functions.  The classes and functions of libraries count by name.
 """
 
-from __future__ import annotations
-
 import copyreg
 import hashlib
 import sys

@@ -3,8 +3,6 @@
 Stored measurements, results files, the workers of a cluster and saved failures all compare this record.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import sys

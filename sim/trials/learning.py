@@ -4,8 +4,6 @@ The **learning run** has no faults, no noise and a fixed seed.  It does not depe
 get the same zygotes.  Its result is kept on disk.  An app that it does not start learns its imports alone (`apps/process_app.py`).
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence

@@ -8,8 +8,6 @@ A stored measurement decides which schedules a seed gives, so any doubt counts a
 - No entry is read or written if an input is newer than this process, which may then run older code than the disk has.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import time

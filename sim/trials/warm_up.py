@@ -7,8 +7,6 @@ caches full, in a long campaign as in a fresh process.
 Cost: one run without line events per schedule, and only for schedules that preempt inside a package.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from msgspec.structs import replace

@@ -1,7 +1,5 @@
 """Route the interpreter's hooks for async generators to the runner of the host that owns each generator."""
 
-from __future__ import annotations
-
 import sys
 import weakref
 from collections.abc import AsyncGenerator

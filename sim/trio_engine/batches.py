@@ -4,8 +4,6 @@ trio has no hook for that order, but it asks its random generator to shuffle eac
 gets the very list from which trio pops tasks.  Emptying that list stops a host in the middle of its slice.
 """
 
-from __future__ import annotations
-
 from _thread import get_ident
 from collections.abc import Callable
 from operator import attrgetter

@@ -1,7 +1,5 @@
 """Recognize the ends of one memory channel.  trio's public interface does not connect them."""
 
-from __future__ import annotations
-
 import trio
 
 __all__ = ["resolve_channel"]

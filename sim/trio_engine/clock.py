@@ -1,7 +1,5 @@
 """The clock that a host's runner reads in place of the system's."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Callable
 from math import inf
 from typing import Protocol

@@ -4,8 +4,6 @@ A task needs the owner of the lock that it waits for, or the children of the nur
 lock, so only a cancellation can end such a cycle.  Tasks with a deadline are therefore not part of one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from math import inf
 from types import FrameType

@@ -1,7 +1,5 @@
 """Stall a trio loop before its ticks, and let the calls in its worker threads take time.  `engines/delays.py` makes the decisions."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 from functools import partial

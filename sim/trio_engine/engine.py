@@ -8,8 +8,6 @@ A killed host's generator is never resumed, so none of its cleanup code runs.  T
 current batch of runnable tasks (see `batches.py`).  The running task cannot be stopped, and finishes its turn.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine, Generator, Mapping
 from math import inf
 from typing import Any

@@ -3,8 +3,6 @@
 The state is restored when each advance returns.  A simulation can therefore be driven from inside another event loop, even one of trio.
 """
 
-from __future__ import annotations
-
 import sys
 from _thread import get_ident
 

@@ -7,8 +7,6 @@ it is cancelled with the handler, and elsewhere it is background work.
 trio cancels scopes, not tasks.  So a scope is inserted between the handler and its nursery, as `Nursery.start` moves a task.
 """
 
-from __future__ import annotations
-
 import sys
 from dataclasses import dataclass
 from typing import Any

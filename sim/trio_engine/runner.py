@@ -3,8 +3,6 @@
 Every start of every host creates a runner, so these parts are also cheaper to create than trio's.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from contextvars import Context
 from dataclasses import dataclass, field

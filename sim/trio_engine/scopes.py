@@ -5,8 +5,6 @@ methods replace those of `trio.CancelScope` while a world is driven.  They handl
 not cancelled, and leave the same state as trio does.  Every other case goes to trio's own method.
 """
 
-from __future__ import annotations
-
 from math import inf
 
 from trio import Cancelled, CancelScope

@@ -5,8 +5,6 @@ A handler runs in the event loop.  trio knows only SIGINT with its default handl
 `trio.run` at once, and no task is resumed.  Python then closes their coroutines, so a `finally` block runs up to its first await.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from typing import NoReturn

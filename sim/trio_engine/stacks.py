@@ -1,7 +1,5 @@
 """List the stacks of trio's tasks, under names that are the same in every run."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from types import FrameType
 

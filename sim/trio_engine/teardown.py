@@ -4,8 +4,6 @@ trio ends a task only by running it to its end, and asserts that no nursery is d
 tasks are closed and unlinked here, after the verdict.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from trio._core import _run

@@ -1,7 +1,5 @@
 """Connect `trio.to_thread` and `trio.from_thread` to a host's threads, of which only one runs at a time."""
 
-from __future__ import annotations
-
 import sys
 import threading
 from _thread import get_ident

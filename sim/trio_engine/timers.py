@@ -3,8 +3,6 @@
 Both kinds share one heap.  A timer that replaces a cancel scope therefore fires at the same place in the order as the scope would have.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from heapq import heapify, heappop, heappush, heapreplace

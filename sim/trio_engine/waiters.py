@@ -3,8 +3,6 @@
 trio would build each from a new cancel scope, and end it with an exception.  These use a `Timer`, which is cheaper.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Generator, Iterable
 from math import inf, nextafter
 from types import TracebackType, coroutine

@@ -5,8 +5,6 @@ thread is where it was before.  A server that has run out of threads has no new 
 The other threads keep one line each, because this inference can be wrong.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING

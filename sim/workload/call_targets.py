@@ -4,8 +4,6 @@ An operation may pick its server at random, so its arguments do not show the ser
 is open on its host.  While the calls of clients with shared memory overlap, their messages are attributed to none of them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 
 from ..recording.trace import TracedSegment, TraceEvent

@@ -4,8 +4,6 @@ Only operations that start while a fault is waiting are wrapped, so other runs p
 faults that cancel handlers (see `engines/cancellations.py`).
 """
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import types

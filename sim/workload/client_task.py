@@ -3,8 +3,6 @@
 The task is no operation, so the history has nothing of it.  Each `await` of the user's own code is an injection point.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 from collections.abc import Callable, Coroutine

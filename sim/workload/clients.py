@@ -1,7 +1,5 @@
 """The clients of a run: their program, and the events that their calls add to the history."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Mapping
 from functools import partial

@@ -1,7 +1,5 @@
 """Runs that do not depend on client calls: those that last for `Scenario.run_for`, or until the programs of the system hosts return."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from math import inf
 

@@ -4,8 +4,6 @@ A write that a fault interrupts has reached only some hosts.  Many bugs show onl
 The generator cannot know which write that will be, so the key is chosen during the run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import islice
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Count the writes of a run whose loss no read could have shown."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ A call depends only on the calls before it, so a smaller count gives a prefix of
 pattern's own, the next `unique` value, or a new key for `any_key`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Run a client operation and classify its outcome as `ok`, `fail` or `info` (see `scenario.py`)."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager

@@ -3,8 +3,6 @@
 The original must not outlive its operation.  Its traceback or an attribute could keep a connection open, and the replay would differ.
 """
 
-from __future__ import annotations
-
 import copy
 from contextlib import suppress
 from functools import lru_cache

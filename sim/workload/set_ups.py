@@ -4,8 +4,6 @@ The world starts at a negative time, so schedules, nemeses and the shrinker need
 its own.  That host is a spare until its turn, and is removed afterwards, so nothing starts it twice.
 """
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable
 from functools import partial, wraps

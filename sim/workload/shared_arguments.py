@@ -3,8 +3,6 @@
 Related calls find more bugs if they concern the same key.  But an operation must never get a value that its own source cannot produce.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from ...properties.history import Value

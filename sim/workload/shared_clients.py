@@ -4,8 +4,6 @@ Schedules and histories still name c1, c2, ..., so generators, the shrinker and 
 clients exist, but stay idle.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine, Sequence
 from functools import partial

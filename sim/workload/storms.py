@@ -4,8 +4,6 @@ Simulating such a storm takes minutes, and then ends at the limit on work withou
 replays.  It applies only after the record is made, and so changes neither a digest nor the verdict of a property.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -7,8 +7,6 @@
 | `report_busy`  | the program still runs at a limit that its caller chose | `Deadlock` or `Unfinished` |
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """Find the keys that a run has written with `any_key`, and what its history says about each."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from itertools import pairwise

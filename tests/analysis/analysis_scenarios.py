@@ -1,7 +1,5 @@
 """Small scenarios for the tests of tables, samples and plots."""
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 import trio

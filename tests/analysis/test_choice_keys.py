@@ -1,7 +1,5 @@
 """Removing or moving an action leaves the other faults on their hosts."""
 
-from __future__ import annotations
-
 import pytest
 import trio
 

@@ -1,7 +1,5 @@
 """The history graph has the event classes that monitors get, with the attributes of trace events."""
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 import pytest

@@ -1,7 +1,5 @@
 """Run the command line inside a test, and capture its output, errors and exit code."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Fixtures that provide a folder of scenarios and run the command line."""
 
-from __future__ import annotations
-
 import sys
 from math import inf
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`killpoint ask` and `Run.ask`: their checks, their views, and the question about traffic."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from base64 import b64decode

@@ -1,7 +1,5 @@
 """Bad input gives exit code 3 and a one-sentence error with its location.  Nothing is printed on standard output or written."""
 
-from __future__ import annotations
-
 import gc
 import json
 import os

@@ -1,7 +1,5 @@
 """Test that a printed schedule shows the actual effect of each action."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`killpoint explore --results` and `killpoint campaign` run every schedule, store the results in a file, and resume from it."""
 
-from __future__ import annotations
-
 import gc
 import os
 import signal

@@ -1,7 +1,5 @@
 """Test the time and memory limits of `killpoint check`, and custom specifications."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

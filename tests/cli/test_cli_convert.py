@@ -1,7 +1,5 @@
 """Test `killpoint convert`, and `killpoint check` on long, compressed and interrupted files."""
 
-from __future__ import annotations
-
 import gzip
 import os
 import pty

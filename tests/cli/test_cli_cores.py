@@ -1,7 +1,5 @@
 """Without `--jobs`, `killpoint explore` starts in one process and continues on the usable cores."""
 
-from __future__ import annotations
-
 import os
 import re
 import runpy

@@ -1,7 +1,5 @@
 """Campaigns run the current code, on a cluster and when they resume, and refuse to mix in results of other code."""
 
-from __future__ import annotations
-
 import gc
 import os
 import shutil

@@ -1,7 +1,5 @@
 """`killpoint replay` under the debugger, `killpoint diff`, `Run.at`, and schedules whose faults are not injected."""
 
-from __future__ import annotations
-
 import io
 import json
 import os

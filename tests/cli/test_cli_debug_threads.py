@@ -1,7 +1,5 @@
 """The debugger, `Run.at` and `explain` for a threaded HTTP server with an asyncio loop."""
 
-from __future__ import annotations
-
 import io
 import re
 import sys

@@ -1,7 +1,5 @@
 """Test that `killpoint check` explains transaction anomalies as documented, and wraps them on a terminal."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

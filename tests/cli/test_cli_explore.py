@@ -1,7 +1,5 @@
 """Test the output, the saved files and the exit codes of `killpoint explore`."""
 
-from __future__ import annotations
-
 import json
 import re
 import signal

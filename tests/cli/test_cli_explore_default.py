@@ -1,7 +1,5 @@
 """Test `killpoint explore` without `--examples` or `--start`: it runs saved failures, then new schedules for a minute."""
 
-from __future__ import annotations
-
 import json
 import re
 import time

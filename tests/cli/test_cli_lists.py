@@ -1,7 +1,5 @@
 """The smaller commands: check, determinism, scenarios, mutants, faults, help."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Test the listing, the page and the JSON of `killpoint replay`."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

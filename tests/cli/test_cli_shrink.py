@@ -1,7 +1,5 @@
 """`killpoint shrink` makes any saved failing schedule smaller."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Commands stop promptly: at a signal, even in the middle of a run, and with `--fail-fast` at the first failure."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

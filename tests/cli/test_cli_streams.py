@@ -1,7 +1,5 @@
 """Test the message and the exit code when standard output is closed, full, slow, a broken pipe, or not UTF-8."""
 
-from __future__ import annotations
-
 import io
 import json
 import os

@@ -1,7 +1,5 @@
 """Commands keep the user's files that lie among their output."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

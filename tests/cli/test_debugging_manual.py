@@ -1,7 +1,5 @@
 """The commands and the Python sessions of docs/how-to/examine-a-replay.md print what the page shows."""
 
-from __future__ import annotations
-
 import doctest
 import io
 import re

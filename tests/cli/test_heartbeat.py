@@ -1,7 +1,5 @@
 """Test the progress reports for a slow system, and the final line that names its bottleneck."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

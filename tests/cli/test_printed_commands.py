@@ -1,7 +1,5 @@
 """A report's commands work as printed, and a failure that cannot be saved gets its seed instead."""
 
-from __future__ import annotations
-
 import errno
 import os
 import re

@@ -1,7 +1,5 @@
 """Signal handlers neither import nor take a lock, because the code that they interrupt may hold that lock."""
 
-from __future__ import annotations
-
 import builtins
 import signal
 import sys

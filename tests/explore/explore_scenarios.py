@@ -1,7 +1,5 @@
 """Small scenarios for the tests of exploration."""
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 from hypothesis import strategies as st

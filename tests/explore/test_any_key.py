@@ -2,8 +2,6 @@
 
 # ruff: noqa: RUF012  # scenarios are declared as users do
 
-from __future__ import annotations
-
 from collections import Counter
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Planned preemptions find races that need several switches, lie in long runs, or are inside installed packages."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable

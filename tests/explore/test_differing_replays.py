@@ -1,7 +1,5 @@
 """A failure that depends on the order of a set replays without a setting, and any other difference is named."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

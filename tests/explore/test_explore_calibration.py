@@ -1,7 +1,5 @@
 """Calibration finds the injection points of a scenario by role and phase, and schedules aim at them."""
 
-from __future__ import annotations
-
 from collections import Counter
 from random import Random
 from typing import ClassVar

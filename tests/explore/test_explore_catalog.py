@@ -1,7 +1,5 @@
 """Finding scenarios by reference."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

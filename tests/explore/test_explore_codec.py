@@ -1,7 +1,5 @@
 """Schedule files round-trip, and no input crashes the reader."""
 
-from __future__ import annotations
-
 import json
 from copy import deepcopy
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The determinism check passes deterministic systems, and catches each known source of nondeterminism."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A failure is saved as soon as it is found, so it survives the death of the process."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The contents of generated schedules."""
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import ClassVar
 

@@ -1,7 +1,5 @@
 """The behaviour of a test created by `machine`, without the pytest plugin."""
 
-from __future__ import annotations
-
 import re
 import sys
 import unittest

@@ -1,7 +1,5 @@
 """Double crashes, and bursts of calls."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 from random import Random
 

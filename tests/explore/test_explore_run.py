@@ -1,7 +1,5 @@
 """Inspecting a saved run: replay, comparison with the saved failure, and the state of hosts at a given time."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

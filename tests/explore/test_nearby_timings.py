@@ -1,7 +1,5 @@
 """A saved failure is still found after the timing of its program has changed."""
 
-from __future__ import annotations
-
 import pytest
 import trio
 from hypothesis import Phase, settings

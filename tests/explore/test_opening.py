@@ -1,7 +1,5 @@
 """The first schedules need no calibration, count as its runs, and calibration is bounded by events."""
 
-from __future__ import annotations
-
 from array import array
 from typing import ClassVar
 

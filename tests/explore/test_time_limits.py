@@ -1,7 +1,5 @@
 """Default limits count CPU time up to a cap of wall time, and a nemesis that draws by running stops at its part of the time."""
 
-from __future__ import annotations
-
 import ctypes
 import os
 import sys

@@ -1,7 +1,5 @@
 """Start JupyterLab on loopback, and drive it in headless Chromium through the DevTools protocol."""
 
-from __future__ import annotations
-
 import json
 import os
 import secrets

@@ -1,7 +1,5 @@
 """The notebooks in a real JupyterLab and a real browser.  The screenshots stay in the test's temporary folder."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from pathlib import Path

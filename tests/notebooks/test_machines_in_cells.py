@@ -1,7 +1,5 @@
 """Machines in the cells of a real kernel: their summaries, their confirmations, and the next steps of their reports."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from pathlib import Path

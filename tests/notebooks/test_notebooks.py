@@ -1,7 +1,5 @@
 """The stored notebooks can be read without running them, and `execute.py` notices a broken one.  CI executes the notebooks themselves."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The distribution, built once per session, and an environment in which it is installed."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import sysconfig

@@ -1,7 +1,5 @@
 """List the project's files and their imports, for the tests of its conventions."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterator
 from functools import cache

@@ -1,7 +1,5 @@
 """The tutorial's order service has the bug that the tutorial shows, and the tutorial's fix removes it."""
 
-from __future__ import annotations
-
 import re
 import runpy
 import shutil

@@ -1,7 +1,5 @@
 """Test the guide's examples: their bugs are found, the fixes work, and the custom property and specification catch their violations."""
 
-from __future__ import annotations
-
 import ast
 import re
 import runpy

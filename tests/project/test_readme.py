@@ -1,7 +1,5 @@
 """The README's example is pasted into an empty folder and does what the README says; its links and commands exist."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

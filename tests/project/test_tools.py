@@ -1,7 +1,5 @@
 """Coverage, doctest and debuggers work with the paths that people see (`sim/...`), though the package is behind links."""
 
-from __future__ import annotations
-
 import ast
 import json
 import os

@@ -1,7 +1,5 @@
 """Test that the wheel contains only the package `killpoint` and the pytest plugin, with real files in place of symbolic links."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import sys

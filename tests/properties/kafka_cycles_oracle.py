@@ -1,7 +1,5 @@
 """Random Kafka transactions, and a brute-force oracle that tries every possible cycle."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 from itertools import permutations

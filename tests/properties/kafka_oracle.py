@@ -1,7 +1,5 @@
 """Random histories of a partitioned log, and an oracle that finds anomalies by comparing all pairs of messages."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 from itertools import count, pairwise

@@ -1,7 +1,5 @@
 """Build histories by hand, with one row per operation."""
 
-from __future__ import annotations
-
 from histories import operation
 
 from killpoint.properties import Operation, Value

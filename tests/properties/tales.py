@@ -1,7 +1,5 @@
 """A builder for hand-written histories, and assertions on their verdicts."""
 
-from __future__ import annotations
-
 from killpoint.properties import Complete, Evidence, History, Invoke, Operation, Outcome, Status, Value, Verdict
 from killpoint.properties.history import Event
 from killpoint.properties.workloads import Workload

@@ -3,8 +3,6 @@
 The oracle uses plain Python values instead of the specifications.  So it also catches bugs in a specification.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Slow, obvious oracles for the workload checkers, which compare every pair and try every possibility."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import combinations, permutations, product
 from typing import Any

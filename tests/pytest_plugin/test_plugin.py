@@ -1,7 +1,5 @@
 """Test the pytest plugin in temporary projects."""
 
-from __future__ import annotations
-
 import re
 import sys
 from pathlib import Path

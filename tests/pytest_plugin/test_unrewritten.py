@@ -1,7 +1,5 @@
 """Test which modules pytest rewrites, and which come from their bytecode."""
 
-from __future__ import annotations
-
 import sys
 
 import pytest

@@ -1,7 +1,5 @@
 """Scenarios that the tests use both in the simulator and in real runs."""
 
-from __future__ import annotations
-
 import calendar
 import os
 import socket

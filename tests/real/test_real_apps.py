@@ -3,8 +3,6 @@
 The apps use only absolute paths below `tmp_path`, so that a failing test cannot write anywhere else.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

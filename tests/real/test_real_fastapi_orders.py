@@ -1,7 +1,5 @@
 """The tutorial's order service works in a real run."""
 
-from __future__ import annotations
-
 import shutil
 import sqlite3
 import subprocess

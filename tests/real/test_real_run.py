@@ -1,7 +1,5 @@
 """Programs in a real run are killed, paused and partitioned, and checked by the same properties as in the simulator."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

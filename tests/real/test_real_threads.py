@@ -1,7 +1,5 @@
 """Plain and asyncio programs give the same results in a real run as in the simulator."""
 
-from __future__ import annotations
-
 import signal
 import sys
 from pathlib import Path

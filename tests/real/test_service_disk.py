@@ -1,7 +1,5 @@
 """The synced log sizes that a service saves next to its data."""
 
-from __future__ import annotations
-
 import sys
 
 import trio

@@ -1,7 +1,5 @@
 """Open pages in headless Chromium, if it is installed, and run scripts that press keys, move the pointer and inspect the result."""
 
-from __future__ import annotations
-
 import html
 import json
 import re

@@ -1,7 +1,5 @@
 """Sample histories, and helpers that render their pages."""
 
-from __future__ import annotations
-
 import json
 import random
 import re

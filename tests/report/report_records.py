@@ -4,8 +4,6 @@ The protocol is not correct.  It only produces the events that a diagram must sh
 operations, kills, power losses, partitions, pauses, lost and duplicated messages, and a final violation.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Callable
 from random import Random

@@ -1,7 +1,5 @@
 """Test the content and the escaping of the history page."""
 
-from __future__ import annotations
-
 import html
 import random
 import re

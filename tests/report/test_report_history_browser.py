@@ -1,7 +1,5 @@
 """Test the history page in a browser: its initial view, keys and pointer."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from pathlib import Path

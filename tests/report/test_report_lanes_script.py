@@ -1,7 +1,5 @@
 """Test the geometry in `lanes.js` without a browser: linearization points, visibility and hit tests."""
 
-from __future__ import annotations
-
 import json
 import random
 from pathlib import Path

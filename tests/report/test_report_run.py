@@ -1,7 +1,5 @@
 """Test `Run`: the table of operations, a host's files at a given time, and malformed times."""
 
-from __future__ import annotations
-
 import pytest
 
 from killpoint import Call, Client, Host, Inject, Run, Scenario, Schedule, faults, operation

@@ -1,7 +1,5 @@
 """Every view of a failure shows the same story, and the debugger stops at its rows."""
 
-from __future__ import annotations
-
 import io
 import re
 

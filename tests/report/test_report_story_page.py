@@ -1,7 +1,5 @@
 """The rows of a story unfold to their source, and the page leaves room for the diagram."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

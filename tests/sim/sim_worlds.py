@@ -1,7 +1,5 @@
 """Worlds, programs and scenarios that the tests of the simulator share."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator
 from typing import ClassVar

@@ -1,7 +1,5 @@
 """`killpoint.app`: an existing entry point gets the arguments, environment, files and modules of a process of its own."""
 
-from __future__ import annotations
-
 import ast
 import gc
 import importlib

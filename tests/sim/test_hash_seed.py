@@ -1,7 +1,5 @@
 """A scenario that pins `hash_seed` gets that seed from the command line, and a clear error elsewhere."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """An app reads the real files of its project, changes only copies, and is reported when it asks for a file that is hidden."""
 
-from __future__ import annotations
-
 import functools
 import io
 import shutil

@@ -1,7 +1,5 @@
 """State in installed packages is isolated without configuration, and state that stays shared is named."""
 
-from __future__ import annotations
-
 import gc
 import importlib
 import sys

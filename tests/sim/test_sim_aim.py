@@ -1,7 +1,5 @@
 """The `disk:unsynced` boundary matches whenever a host has unsynced changes."""
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 import pytest

@@ -1,7 +1,5 @@
 """The hosts that each call contacted, derived from the trace."""
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 import trio

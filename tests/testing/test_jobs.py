@@ -1,7 +1,5 @@
 """Several jobs give a test the result of one job, or the test uses one job and says why."""
 
-from __future__ import annotations
-
 import hashlib
 import io
 import logging

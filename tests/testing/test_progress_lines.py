@@ -1,7 +1,5 @@
 """Without a terminal, a test prints a line each minute: during a run, and while it shrinks."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 from typing import ClassVar
 

@@ -1,7 +1,5 @@
 """A default search has a minimum of schedules.  It gives way to a time limit, and the summary reports that."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import ClassVar
 

@@ -1,7 +1,5 @@
 """One CivicTrust node and its transparency log, on loopback."""
 
-from __future__ import annotations
-
 import io
 import subprocess
 import time

@@ -1,7 +1,5 @@
 """Shardex in a process of its own, which takes one JSON request per line of its standard input."""
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Sequence

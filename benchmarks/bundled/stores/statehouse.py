@@ -1,7 +1,5 @@
 """The Statehouse daemon, on loopback."""
 
-from __future__ import annotations
-
 import subprocess
 from base64 import b64encode
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """The interface of a system under measurement, and the control of its processes."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

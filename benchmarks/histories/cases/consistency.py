@@ -3,8 +3,6 @@
 One history is linearizable.  In the other, each client reads from a lagging copy of one log, which is only sequentially consistent.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator
 from functools import partial

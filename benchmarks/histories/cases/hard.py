@@ -10,8 +10,6 @@ includes loading compiled code, but not compiling it.
 A stale read returns a value that was certainly overwritten before the read began, so the correct verdict is known without a checker.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Callable, Iterator, Sequence

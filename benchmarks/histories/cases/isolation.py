@@ -4,8 +4,6 @@ A strictly serializable register history satisfies every level, so its row appli
 serializable, but not strictly.  A stale read misses the last element of its list.
 """
 
-from __future__ import annotations
-
 import random
 from functools import partial
 from typing import Any

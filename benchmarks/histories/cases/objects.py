@@ -3,8 +3,6 @@
 About two thirds of the clients have a call in flight, and each call takes effect at a random moment.  Values are unique in most cases.
 """
 
-from __future__ import annotations
-
 import random
 from collections import deque
 from collections.abc import Callable, Iterator

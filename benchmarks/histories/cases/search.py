@@ -1,7 +1,5 @@
 """Histories for the linearizability search, in which about two thirds of the clients have a call in flight."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator
 from functools import partial

@@ -4,8 +4,6 @@ About two thirds of the 50 clients have a call in flight, and 2 % of the calls h
 grows, so that the size of a history is linear in its operations.
 """
 
-from __future__ import annotations
-
 import random
 from collections import deque
 from collections.abc import Callable

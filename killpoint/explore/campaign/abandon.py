@@ -5,8 +5,6 @@ computes without yielding is interrupted by the watchdog.  A long call into C, o
 cannot be interrupted, so the process exits after `STUCK` seconds.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import threading

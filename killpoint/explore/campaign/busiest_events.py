@@ -1,7 +1,5 @@
 """Name the messages or timers that keep the simulator busy.  The profiler calls this from a signal handler, so it only reads."""
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import cast
 

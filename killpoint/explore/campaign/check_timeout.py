@@ -8,8 +8,6 @@ in the middle of a user's slow specification.  The signal is not used outside th
 A single long call into C cannot be interrupted.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from collections import defaultdict

@@ -4,8 +4,6 @@ The hosts' wall clocks start in the past.  A job that is stamped with today's da
 Most readings are harmless, so the doubt is only advice unless a run changes when the hosts start today.
 """
 
-from __future__ import annotations
-
 import gc
 import sys
 import time

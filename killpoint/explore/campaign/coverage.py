@@ -10,8 +10,6 @@ A situation is one of:
 - an injection point, and its number of hits rounded to a power of two
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from itertools import combinations
 from random import Random

@@ -1,7 +1,5 @@
 """Find the doubts that one run shows: in a search, to keep the first such run, and in its replay, to repeat them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from functools import partial
 

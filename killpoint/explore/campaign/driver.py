@@ -11,8 +11,6 @@ length, and no limit on work.  Each period does only a part of the work of a sea
 schedule that such a search would reach.  A search with a count defers only suspects (`suspicions.py`), and later runs all of them.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator
 from itertools import chain

@@ -4,8 +4,6 @@ A simulation replaces the clocks and files of its whole interpreter, so each thr
 A child serves only one campaign, because it keeps the modules that it has imported.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import threading

@@ -1,7 +1,5 @@
 """Save a schedule that shows one call of an operation that never succeeded, so that the user can replay it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from pathlib import Path

@@ -6,8 +6,6 @@ therefore needs a run that has none, and hardly any drawn schedule is like that.
 Cost: one more run for every twentieth schedule, and for each one after which the system stayed down.
 """
 
-from __future__ import annotations
-
 from functools import partial
 
 from msgspec.structs import replace

@@ -1,7 +1,5 @@
 """Doubt a search whose time has ended at its very beginning.  For a longer one, the counts of its lists say how far it got."""
 
-from __future__ import annotations
-
 from ...report.formatting import format_count
 from ...sim.base.doubts import Doubt, Severity
 from ..nemeses.shares import UNMEASURED

@@ -10,8 +10,6 @@ One execution of a schedule cannot decide everything.  `finish_run` adds further
 A caller omits a step only through an argument.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Protocol
 

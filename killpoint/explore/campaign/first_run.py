@@ -6,8 +6,6 @@ A failed call proves nothing, because a host may start slowly and an operation m
 host reports an error, and a second run with many later calls serves no client either.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

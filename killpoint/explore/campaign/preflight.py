@@ -1,7 +1,5 @@
 """Find the doubts that a scenario's declaration gives before anything runs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ...properties.invariants.recovery import Progress

@@ -4,8 +4,6 @@ Ten times a second, it attributes the main thread to a function of the system un
 to exploration.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Mapping
 from contextlib import suppress

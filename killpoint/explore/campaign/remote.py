@@ -4,8 +4,6 @@ Schedule n depends only on the seed and on n.  So any process can run any task i
 All types here can be sent to other processes and machines.
 """
 
-from __future__ import annotations
-
 import gc
 import sys
 from collections.abc import Callable, Sequence

@@ -13,8 +13,6 @@ Several processes may write to one file.  Version 1 has these tables:
   repeat these doubts, so an earlier release does not call the file valid either
 """
 
-from __future__ import annotations
-
 import os
 import sqlite3
 from collections.abc import Collection, Iterator, Mapping

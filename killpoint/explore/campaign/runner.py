@@ -4,8 +4,6 @@ One schedule can cost as much as hundreds of others.  So only the outcomes wait 
 Cheap tasks travel several to a message.  The clock decides how many, which changes no outcome.
 """
 
-from __future__ import annotations
-
 import signal
 import time
 from abc import ABC, abstractmethod

@@ -8,8 +8,6 @@ The handler runs outside every host and with tracing suspended.  Recorders, pree
 A callback must neither import nor take a lock.  The code that it interrupts may hold that lock, and could never release it.
 """
 
-from __future__ import annotations
-
 import signal
 import threading
 from collections.abc import Callable, Iterator

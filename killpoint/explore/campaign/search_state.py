@@ -4,8 +4,6 @@ Each run is first counted alone, and those counts are then merged.  A worker doe
 number of jobs.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from ...report.campaigns.stats import Tally

@@ -8,8 +8,6 @@ The first suspect of a timed search continues instead, while the search's clock 
 Later ones are deferred, or they could multiply the length of a search.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress

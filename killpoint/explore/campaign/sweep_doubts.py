@@ -1,7 +1,5 @@
 """Find the doubts of a crash sweep."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 

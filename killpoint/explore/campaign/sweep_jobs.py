@@ -1,7 +1,5 @@
 """The jobs that a crash sweep gives to worker processes (see `explore/support/workers.py`)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from multiprocessing.connection import Connection
 

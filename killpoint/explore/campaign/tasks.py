@@ -1,7 +1,5 @@
 """The task of one schedule and its outcomes.  A search and its workers attempt a task in the same way."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Choose the kill and the disk states to try at an injection point."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, NamedTuple
 

@@ -9,8 +9,6 @@ equivalent, except that a kill resets connections and a power loss does not.  Fo
 per kind of injection point.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """The data types of a crash sweep: an injection point, a crash at that point, and the outcome of the run."""
 
-from __future__ import annotations
-
 import msgspec
 
 from ...sim.base.doubts import Doubt

@@ -3,8 +3,6 @@
 Such a crash has the same effect as the equivalent action of a schedule.  The tests in `tests/explore/crashes` compare the digests.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any

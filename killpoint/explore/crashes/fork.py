@@ -5,8 +5,6 @@ child sends its result and exits without cleanup.  Unlike other workers it has n
 `fork_is_safe` returns False, the caller must replay from the start.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import signal

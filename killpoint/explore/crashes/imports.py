@@ -4,8 +4,6 @@ Otherwise a module that caches what `main` wrote would show it to `check`, altho
 installed packages stay loaded: many of them cannot be imported twice in one process.
 """
 
-from __future__ import annotations
-
 import sys
 
 from ...sim.interpose import current as running

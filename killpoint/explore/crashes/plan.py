@@ -1,7 +1,5 @@
 """The plan of a crash sweep: the workload runs once without a crash, and the crashes to try at each boundary are noted."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import msgspec

@@ -1,7 +1,5 @@
 """Run a plain script as a process host, so that a sweep sees the files that C or Rust code writes."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from functools import partial

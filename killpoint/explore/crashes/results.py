@@ -3,8 +3,6 @@
 Outcomes arrive in the order of the plan, so the number of the next crash is enough to resume.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from pathlib import Path

@@ -4,8 +4,6 @@ Each start of the host executes the script again and reloads the user's modules 
 `main` printed count as acknowledgements.  `check` receives them if it takes an argument.
 """
 
-from __future__ import annotations
-
 import ast
 import asyncio
 import inspect

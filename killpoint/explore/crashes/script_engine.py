@@ -1,7 +1,5 @@
 """Choose the engine for a plain script, and wait for a script that runs on threads."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Callable
 from typing import TYPE_CHECKING

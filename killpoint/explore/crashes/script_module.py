@@ -1,7 +1,5 @@
 """Execute a plain script as a module: with its folder first on the import path, and under a name that `pickle` finds."""
 
-from __future__ import annotations
-
 import ast
 import sys
 from importlib.machinery import ModuleSpec, SourceFileLoader

@@ -4,8 +4,6 @@ The nemeses arrange faults around calls of clients.  A script has no clients, an
 waits for one of the boundaries that a run without faults reaches.
 """
 
-from __future__ import annotations
-
 from contextlib import closing
 from random import Random
 from typing import TYPE_CHECKING

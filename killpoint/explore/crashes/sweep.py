@@ -7,8 +7,6 @@ Each of these runs has a child process of its own, so all begin with the same st
 plan at every boundary.  A run that departs from the plan makes its crash `unknown`.
 """
 
-from __future__ import annotations
-
 import gc
 from collections import deque
 from collections.abc import Callable, Sequence

@@ -4,8 +4,6 @@ Arguments are drawn as in `killpoint explore`.  The workload has no faults, so a
 run assigns each call to an idle client.  Calls therefore follow each other as fast as the system responds, and sometimes overlap.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import closing
 from itertools import count

@@ -15,8 +15,6 @@ The check stops at the first difference.  Further processes then rerun that sche
 Cost: two runs per schedule, in parallel, and at most 17 for the quick round.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 import tempfile

@@ -7,8 +7,6 @@ Cost: one interpreter start and one run, about half a second.
 No other process can load the classes of a notebook.  Their file is replayed in this process, and the result says so.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

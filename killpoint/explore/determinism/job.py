@@ -4,8 +4,6 @@ If the request sets `unlike`, the worker shuffles its heap first and collects ga
 addresses or on the timing of collections, which two identical processes could hide.
 """
 
-from __future__ import annotations
-
 import gc
 import sys
 from binascii import crc32

@@ -1,7 +1,5 @@
 """Find state that outlives a run: the changed objects of all modules, and the random generators that they hold."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import count
 from random import Random

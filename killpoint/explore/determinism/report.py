@@ -1,7 +1,5 @@
 """Format the result of a determinism check: the first differing event and any leaked state."""
 
-from __future__ import annotations
-
 from ...properties._secrets.masking import mask
 from ...report.formatting import clean
 from .compare import DeterminismReport, Divergence

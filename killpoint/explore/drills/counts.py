@@ -4,8 +4,6 @@
 corresponding count is None rather than 0.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 

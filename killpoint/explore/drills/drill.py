@@ -5,8 +5,6 @@ host on a side without a majority.  Both expect another host to take over the ro
 standard drill of the same name.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from difflib import get_close_matches
 from importlib import import_module

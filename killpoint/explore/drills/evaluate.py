@@ -8,8 +8,6 @@ The timeline comes from the history:
 - recovered: all calls in flight have completed, and a later call is acknowledged
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import chain
 

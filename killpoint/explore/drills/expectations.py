@@ -4,8 +4,6 @@
 the drill fails and reports what happened instead.  A custom sign is a class with the methods `find` and `instead`.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from typing import Protocol, runtime_checkable

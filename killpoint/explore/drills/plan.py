@@ -8,8 +8,6 @@ dry run without the fault counts the messages that the target sends up to that r
 marks about the same point in a real run, although it is slower.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Sequence
 from contextlib import closing
 from heapq import heappop, heappush

@@ -4,8 +4,6 @@ A drill needs the whole run, so its properties are checked afterwards, and one v
 checked by a single search over the final history.  That takes milliseconds, whereas checking a burst event by event takes seconds.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from ...properties.linearizability.checker import Linearizable

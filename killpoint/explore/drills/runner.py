@@ -1,7 +1,5 @@
 """Plan, run and check a series of drills.  An exception in one drill does not stop the others."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing
 

@@ -1,7 +1,5 @@
 """Add the details that only a traced run has to a record that will be displayed.  Tracing is too slow during exploration."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 
 from msgspec.structs import replace

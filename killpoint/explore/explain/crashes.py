@@ -1,7 +1,5 @@
 """Build the crash report of a failing run."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from msgspec.structs import replace

@@ -4,8 +4,6 @@ The schedule runs again under `ext4`, once for each combination of the disk stat
 schedule is not reused, because it counts the units of another model.  The answer is "no" only if every combination was run to a verdict.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import closing
 from typing import TYPE_CHECKING, Literal

@@ -1,7 +1,5 @@
 """Recognize an app that cannot start.  Its exception is the whole explanation, so it is shown before any further run."""
 
-from __future__ import annotations
-
 from ...properties.history import Incident
 from ...properties.invariants.safety import HANGS
 from ...report.formatting import clean

@@ -1,7 +1,5 @@
 """Compare the files of a disk before and after a crash."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple

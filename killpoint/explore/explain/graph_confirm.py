@@ -1,7 +1,5 @@
 """Confirm the failure of a run on its history graph."""
 
-from __future__ import annotations
-
 from ...properties._support.gc_control import gc_frozen
 from ...properties.graph_check import GraphCheck, check_on_graph
 from ...report.formatting import clean

@@ -4,8 +4,6 @@ A small integer also occurs as a term, an offset or a count.  So a second run wr
 of the first run carry a value, and none of its data is displayed.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Hashable, Sequence

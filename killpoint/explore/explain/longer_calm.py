@@ -1,7 +1,5 @@
 """Run a failing schedule with a longer `calm`, to see whether the system was only slow."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import closing
 

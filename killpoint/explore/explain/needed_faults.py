@@ -1,7 +1,5 @@
 """Say that a failure needs a twin, an old disk, or a fault that the scenario does not declare.  A rerun without the fault must pass."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from ...properties._support.phrases import join_with_and

@@ -1,7 +1,5 @@
 """Record the disk operations, outputs and crashes of a run, and optionally change the disk state that a crash leaves."""
 
-from __future__ import annotations
-
 import sys
 import threading
 from collections import defaultdict

@@ -4,8 +4,6 @@ The update must have been cut short, by the crash itself or by lost data.  The r
 the program had finished writing, the run must also pass with the content that it wrote.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from ...report.failures.crash_report import Suggestion, place_text

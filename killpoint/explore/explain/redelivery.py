@@ -3,8 +3,6 @@
 This module queries the servers, because their traffic does not show the effects of scripts, expiry, rollbacks or power losses.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import closing
 

@@ -7,8 +7,6 @@ run passes.  A run with own memory is known to pass without it, so the same expe
 Cost: no run if nothing is shared, and otherwise at most `MOST_SINGLES` + 5.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Find the line of the program that has called into the simulator."""
 
-from __future__ import annotations
-
 import inspect
 import sys
 from itertools import takewhile

@@ -8,8 +8,6 @@ A kill may have struck between a write and the program's own sync.  The restarte
 it.  No sync after the write can prevent that, so the suggestion is a sync during recovery.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Literal

@@ -1,7 +1,5 @@
 """Decode transfers into masked rows, for the question `traffic` and the request trees."""
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Sequence

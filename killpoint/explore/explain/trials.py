@@ -1,7 +1,5 @@
 """Run a failing schedule again with changed crashes, to test a possible cause."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 
 from ...properties.verdict import Status

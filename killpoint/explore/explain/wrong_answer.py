@@ -1,7 +1,5 @@
 """Find the message with which a host gave a wrong answer."""
 
-from __future__ import annotations
-
 from ...report.diagrams.spacetime_data import evidence_items
 from ...report.segments import carries_data
 from ...sim.record import Record

@@ -16,8 +16,6 @@ The limits here are times, because they bound the user's wait, and one run can t
 end with a larger schedule, but a busy one does not (`support/time_limits.py`).  Whichever schedule is saved still replays exactly.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Callable, Mapping

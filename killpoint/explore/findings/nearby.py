@@ -4,8 +4,6 @@ A saved fault often has a window of under a millisecond, which any change to the
 its bug is still there.  These candidates cannot prove a fix, but each is a valid schedule, so a failure of one is a real failure.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from itertools import islice, pairwise, zip_longest
 

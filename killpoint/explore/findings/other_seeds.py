@@ -4,8 +4,6 @@ Python reads its hash seed only at startup, and pytest or a notebook cannot be r
 schedule, and sends the report back.  Cost: one interpreter start and one run for each seed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial

@@ -3,8 +3,6 @@
 These runs are separate from the campaign and do not change the numbers of its schedules.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Draw operation arguments from sequences, and from pools of examples of Hypothesis strategies."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from random import Random

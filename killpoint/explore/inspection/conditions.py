@@ -4,8 +4,6 @@ A condition in a branch that no run reaches has never held either, and is the on
 at the programs and operations and follows the functions, classes and modules that they name.  It sees only names that are string literals.
 """
 
-from __future__ import annotations
-
 import ast
 import inspect
 import sys

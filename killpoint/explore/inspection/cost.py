@@ -4,8 +4,6 @@ Calibration and shrinking spend fewer runs on an expensive scenario.  Their resu
 estimate uses only the kinds of the hosts.
 """
 
-from __future__ import annotations
-
 from ...sim.apps.app_hosts import find_apps
 from ...sim.processes import ProcessProgram, find_process_hosts
 from ...sim.scenario import Scenario

@@ -3,8 +3,6 @@
 Timeouts range from milliseconds to a minute.  So waits are limited by a number of events as well as by virtual time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from itertools import count
 

@@ -4,8 +4,6 @@ An import outside a host has the real clock and entropy.  Each process summarize
 compared by name.  The report names a variable and its line, but never its value, which may be a secret.
 """
 
-from __future__ import annotations
-
 import ast
 from binascii import crc32
 from collections.abc import Collection, Iterator, Sequence

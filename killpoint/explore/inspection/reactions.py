@@ -4,8 +4,6 @@ A system **reacts** while its hosts reach new sites, which are new kinds of mess
 All times are virtual seconds.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from ...sim.scenario import Scenario

@@ -1,7 +1,5 @@
 """Decide, once per scenario and process, which packages its schedules reload.  See `sim/apps/reloading.py`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import count
 from random import Random

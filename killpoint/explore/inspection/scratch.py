@@ -4,8 +4,6 @@ Many applications keep their data in a server, and use their disk only to prepar
 never injected, or tests nothing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from pathlib import PurePosixPath
 

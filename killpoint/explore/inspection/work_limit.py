@@ -1,7 +1,5 @@
 """Limit the work of a run.  Work is counted in events and wake-ups, so a limit does not depend on the speed of the machine."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from functools import partial
 from math import inf

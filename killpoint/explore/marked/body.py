@@ -4,8 +4,6 @@ The fixtures of one test are set up again in each run, inside the host.  Their s
 are simulated.  pytest has already resolved their order and their arguments.
 """
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 from builtins import id  # noqa: A004  # the replacement for hosts would use up numbers that the test sees

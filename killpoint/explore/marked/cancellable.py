@@ -1,7 +1,5 @@
 """Let a marked test say which block may be cancelled.  `engines/delays.py` makes the decisions."""
 
-from __future__ import annotations
-
 import asyncio
 from types import TracebackType
 from typing import Any, Self

@@ -12,8 +12,6 @@ whose source is missing or has an unknown form.  If the form fits but code elsew
 that the handler calls, the answer is `PROBABLY`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import traceback
 from builtins import id  # noqa: A004  # the replacement for hosts returns other numbers

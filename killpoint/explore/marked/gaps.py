@@ -1,7 +1,5 @@
 """Say what the passing runs of a marked test have not checked."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 from ...report.formatting import clean, format_count

@@ -4,8 +4,6 @@ A survey notes the places at which a collection would have an effect.  Garbage p
 a place.  A finalizer does most harm while its thread holds a lock, so those places come first.
 """
 
-from __future__ import annotations
-
 import gc
 from random import Random
 from types import FrameType

@@ -7,8 +7,6 @@ the content that it had before the run.  A search may `add` further holders.
 Cost: a comparison of all imported packages in the first run of a test.  Later runs repair only the holders that it has found.
 """
 
-from __future__ import annotations
-
 import gc
 import sys
 from collections import deque

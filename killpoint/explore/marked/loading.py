@@ -4,8 +4,6 @@ Only pytest can import a test with its `conftest.py` files and set up the fixtur
 test, and stays suspended there in a greenlet.  It ends, with the teardown of those fixtures, when the process exits.
 """
 
-from __future__ import annotations
-
 import atexit
 import io
 import os

@@ -1,7 +1,5 @@
 """Load the state machine that a schedule file names."""
 
-from __future__ import annotations
-
 import sys
 import warnings
 from typing import Any

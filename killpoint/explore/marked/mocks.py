@@ -3,8 +3,6 @@
 A suspension takes no virtual time, only turns of the event loop.  `engines/delays.py` makes the decisions.
 """
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import sys

@@ -6,8 +6,6 @@ or joins those that are younger than it.
 Cost: a look at each thread and task at every switch, until the first overlap.
 """
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import threading

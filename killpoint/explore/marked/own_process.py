@@ -4,8 +4,6 @@ A module may have stored the working folder, `os.getpid()` or a `psutil.Process`
 The real process id differs between runs of one schedule, so the host accepts it as an alias, but `os.getpid()` never returns it.
 """
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from pathlib import Path

@@ -4,8 +4,6 @@ A program often reports a timeout with an error of its own.  Such an error depen
 after a timeout also looks at the program's state.  Without the source, every answer is False.
 """
 
-from __future__ import annotations
-
 import ast
 import linecache
 import logging

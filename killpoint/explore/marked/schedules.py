@@ -17,8 +17,6 @@ every sixteenth.
 Cost: a warm-up and one observed run, and one to six more for the later schedules.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import cached_property
 from itertools import chain, islice

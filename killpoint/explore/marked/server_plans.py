@@ -4,8 +4,6 @@ Most races between transactions need one client to fall behind at one statement.
 makes the shortest report.  Random noise covers the races that need more, and those inside a statement.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from random import Random
 

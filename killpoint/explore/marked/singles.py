@@ -11,8 +11,6 @@ The first cancellations lead, because the test has asked for them.  Then the kin
 fewer entries comes earlier, so that a long loop hides nothing.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
 from itertools import islice, zip_longest

@@ -5,8 +5,6 @@ its object, its arguments, its closure and its module.  All but the module is co
 flag that the thread has set itself.  Cost: about a millisecond for each daemon.
 """
 
-from __future__ import annotations
-
 import sys
 from functools import partial
 from threading import Thread

@@ -4,8 +4,6 @@ Virtual time is an autojump clock, once its timers are exact.  It replaces any `
 without a rate and a threshold **stands**: the time that threads, servers and blocking calls take does not show on it.
 """
 
-from __future__ import annotations
-
 from math import inf
 from typing import TYPE_CHECKING, NoReturn
 

@@ -1,7 +1,5 @@
 """Describe the threads and tasks that a marked test leaves unfinished.  The rest of their code may never run."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures.thread import _threads_queues

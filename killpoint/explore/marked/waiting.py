@@ -3,8 +3,6 @@
 Without servers, a test is stuck when no event is left.  The timers of servers never end, so silence stands in for that.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from math import inf
 from typing import TYPE_CHECKING

@@ -6,8 +6,6 @@ ends such a thread still fails the run.
 The time that they get is a guess.  A search undoes their changes if a later run fails by them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from math import inf
 from threading import Thread, Timer

@@ -7,8 +7,6 @@ A nemesis takes a `Context` and returns actions in order of time, or None if it 
 - A *rewrite* also takes the finished actions, and returns others in their place.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace

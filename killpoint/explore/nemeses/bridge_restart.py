@@ -6,8 +6,6 @@ network the other hosts cover for it.  So the plan splits the system into two ha
 slows the network so that each phase takes a while, and restarts that host a few times in every round of calls.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from random import Random
 

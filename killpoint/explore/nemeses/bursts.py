@@ -5,8 +5,6 @@ rewrite moves the calls of a schedule together, a few for each client.  It usual
 arrive during a sync.  Sometimes it duplicates many messages.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from random import Random
 

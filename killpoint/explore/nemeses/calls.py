@@ -1,7 +1,5 @@
 """Draw the client calls of one schedule."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial

@@ -1,7 +1,5 @@
 """All built-in nemeses by name, and the replacements of those that earlier releases had."""
 
-from __future__ import annotations
-
 from .default import DEFAULT
 from .director.nemesis import chains
 from .key_theft import key_theft

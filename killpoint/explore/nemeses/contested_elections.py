@@ -14,8 +14,6 @@ does not allow.  So this plan follows one election behind a `bridge` partition, 
 3. The next winner is removed, and the first one returns.  Clients read and write again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ...sim.fault import ANY, AT_ONCE, Fault, draw_from_mix, vary_fault

@@ -1,7 +1,5 @@
 """The share of the work that each nemesis gets.  `benchmarks/search/leave_out.py` measures what the rows earn."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 
 from ...sim.fault import list_forks

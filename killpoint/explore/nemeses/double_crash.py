@@ -7,8 +7,6 @@ Independent crashes hardly ever line up like this, and any later write may sync 
 crashes, and reads.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from random import Random
 

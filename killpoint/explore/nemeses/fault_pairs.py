@@ -13,8 +13,6 @@ All durations are multiples of the failover time that calibration measured.  A s
 the leader.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from random import Random
 

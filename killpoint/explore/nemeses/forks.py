@@ -7,8 +7,6 @@ al. 2021), with phases of several lengths in place of a protocol's rounds.
 The probabilities are judgements.  Most are near a half, because neither choice is known to find more, and each combination should be common.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ...sim.fault import AT_ONCE, Fault, vary_fault

@@ -3,8 +3,6 @@
 They are used only when a scenario or `--nemesis` names them, so installing a package never changes the schedules of a seed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 

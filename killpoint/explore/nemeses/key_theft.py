@@ -3,8 +3,6 @@
 Most nemeses draw only crashes and partitions, so a mix with many kinds would rarely get to key compromise.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Choose the keys of one schedule's `any_key` arguments."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from random import Random
 

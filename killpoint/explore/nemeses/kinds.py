@@ -1,7 +1,5 @@
 """Select kinds of fault from a scenario's mix by tag, and aim drawn faults."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from random import Random
 

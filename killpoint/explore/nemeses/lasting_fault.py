@@ -3,8 +3,6 @@
 The run itself makes the calls that decide (`sim/recovery/availability.py`), so that no shrinker can delete them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from math import inf
 from random import Random

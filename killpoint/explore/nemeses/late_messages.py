@@ -4,8 +4,6 @@ Noise delays and duplicates messages by milliseconds.  The receiver's state has 
 does no visible harm.  A retrying proxy or a stalled queue delivers a message after newer writes, after a restart, or in another term.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from random import Random
 

@@ -12,8 +12,6 @@ leaders crash in a row, each at the right moment.  So each schedule picks one to
 These schedules are short and have few calls, because startup and recovery make up most of the cost of a run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from random import Random
 

@@ -1,7 +1,5 @@
 """Decide whether a drawn fault is injected at its time or waits for an injection point."""
 
-from __future__ import annotations
-
 from random import Random
 
 from ...sim.fault import ANY, Cast, Fault, vary_fault

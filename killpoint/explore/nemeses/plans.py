@@ -1,7 +1,5 @@
 """Plans: short schedules whose times are drawn up front, and whose operations are filled in later by the `Context`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from random import Random
 from typing import NamedTuple

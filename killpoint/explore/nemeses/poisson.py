@@ -1,7 +1,5 @@
 """Independent faults and calls at random times."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ...sim.fault import AT_ONCE, Fault, draw_from_mix, vary_fault

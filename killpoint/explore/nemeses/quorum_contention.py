@@ -6,8 +6,6 @@ other broadcasts must each miss one particular host.  Independent losses and del
 the replies that are needed.  So losses are drawn per broadcast here, as in testing by communication-closed rounds (Drăgoi et al. 2020).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from random import Random
 

@@ -1,7 +1,5 @@
 """Find the nemesis that draws a scenario's schedules, by default or by the names given to `--nemesis`."""
 
-from __future__ import annotations
-
 from difflib import get_close_matches
 
 from ...sim.scenario import Scenario, ScenarioError

@@ -9,8 +9,6 @@ fraction of the work that it keeps however many rows apply.
 Changing a share reorders all schedules but the reserved first ones.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass

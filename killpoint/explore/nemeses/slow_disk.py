@@ -5,8 +5,6 @@ while all hosts are equally fast.  A leader that replicates a record before sync
 own disk.  A server with a slow disk also has many requests in progress at once, which exposes their interference.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from random import Random
 

@@ -1,7 +1,5 @@
 """Limit the crashes in a schedule of an application, because each one costs the start of a process host."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from math import inf
 

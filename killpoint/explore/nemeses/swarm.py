@@ -4,8 +4,6 @@ Each schedule uses only some kinds of fault and some kinds of noise (swarm testi
 mixture, because some bugs need a fault *not* to happen.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import cached_property
 from random import Random

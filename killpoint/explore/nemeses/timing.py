@@ -1,7 +1,5 @@
 """Draw the noise that makes timers late, makes timeouts expire, lets jobs take time and delays process hosts."""
 
-from __future__ import annotations
-
 from random import Random
 
 import msgspec

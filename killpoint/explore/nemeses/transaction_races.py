@@ -4,8 +4,6 @@ A store creates a key with other code than it updates one, and a read of a missi
 so calls at independent times seldom race for that.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ...sim.schedule import Action

@@ -4,8 +4,6 @@ The built-in nemeses draw actions for 1 to 20 virtual seconds.  A scenario's `ru
 may do all its work in a millisecond.  Only times change, so the order of the actions and the durations of the faults stay as drawn.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from random import Random
 

@@ -1,7 +1,5 @@
 """Number objects by their identity, without calling their methods."""
 
-from __future__ import annotations
-
 import weakref
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
 

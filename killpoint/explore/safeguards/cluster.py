@@ -1,7 +1,5 @@
 """Run the jobs of `killpoint safeguards` on a dask cluster.  A worker starts a new process for each job, and returns all its runs at once."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from concurrent.futures import FIRST_COMPLETED, Future, wait
 from contextlib import suppress

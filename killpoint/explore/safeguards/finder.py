@@ -1,7 +1,5 @@
 """Find the safeguards in source files.  Names and objects decide what counts as one, which can change the report but no verdict."""
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Iterator, Sequence

@@ -3,8 +3,6 @@
 Each version of the code gets a new interpreter, so that no module, cache or calibration of another version is left in it.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Callable, Iterator

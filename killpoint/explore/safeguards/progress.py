@@ -1,7 +1,5 @@
 """Keep the results of `killpoint safeguards`, so that the same command resumes after an interruption."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from stat import S_ISREG
 from typing import Self

@@ -1,7 +1,5 @@
 """Name the part that a test probably lacks, from the kind of a safeguard and from the events that its search never had."""
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """Run tasks side by side.  A task is a generator that yields one job after another, and gets the ending of each."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Generator, Iterable
 from dataclasses import dataclass, field

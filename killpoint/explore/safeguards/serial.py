@@ -1,7 +1,5 @@
 """Repeat the calls of a schedule one at a time, without faults or noise.  A removal that fails even then has broken the program."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from itertools import cycle, islice
 

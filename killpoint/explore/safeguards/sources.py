@@ -1,7 +1,5 @@
 """Find the files of a scenario's program, and edit their text.  An edit never moves a line, because schedules name lines."""
 
-from __future__ import annotations
-
 import ast
 import os
 import sys

@@ -5,8 +5,6 @@ and their digests are compared.  A schedule that notices a removal is repeated o
 Its calls are also repeated on the edited copy, one at a time and without faults.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Callable, Generator
 from dataclasses import replace

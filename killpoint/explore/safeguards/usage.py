@@ -1,7 +1,5 @@
 """Derive from the marks of the passing search which safeguards belong to the hosts, and which runs needed each of them."""
 
-from __future__ import annotations
-
 import ast
 from collections import Counter, defaultdict
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Recognize the calls that make data durable: syncs, a library's commits, and the program's small functions that end in a sync."""
 
-from __future__ import annotations
-
 import ast
 import re
 from collections import Counter

@@ -4,8 +4,6 @@ A fault that waits for the 18th hit of an injection point depends on whatever ca
 that dependency is gone.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import closing
 

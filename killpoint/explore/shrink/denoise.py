@@ -12,8 +12,6 @@ noise can reach the same order if one component is slow or one action moves a li
 These functions only propose candidates.  The shrinker runs them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterator, Sequence
 from itertools import chain
 from math import floor

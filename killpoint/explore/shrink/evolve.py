@@ -11,8 +11,6 @@ Each source of candidates gets a share of the estimated work.  Resampling gets t
 the parents are long, most runs are short ones.  This module only proposes candidates, and `passes/search.py` runs them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from random import Random

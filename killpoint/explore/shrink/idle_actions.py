@@ -4,8 +4,6 @@ A fault has no effect if it did not apply, exceeded the fault budget, never reac
 has no effect if its client was busy or dead, so that no operation began.
 """
 
-from __future__ import annotations
-
 from ...sim.record import Record
 from ...sim.schedule import Action, Call, Load
 

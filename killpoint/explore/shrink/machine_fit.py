@@ -4,8 +4,6 @@ The player checks the bundles and preconditions of each step.  This module check
 the action of a rule, or invent one whose standard rule the user has removed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from msgspec.structs import replace

@@ -7,8 +7,6 @@ removed action decided which host leads or when a host restarts.
 These functions only propose candidates.  The shrinker runs them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from random import Random
 

@@ -7,8 +7,6 @@ disk operation of n1", counts more because its meaning is not obvious.  Random n
 ties.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from math import ceil
 

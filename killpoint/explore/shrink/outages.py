@@ -8,8 +8,6 @@ A candidate here keeps only the calls.  It places them in each period of an outa
 after the recovery.  It has more calls than it needs, which makes a failure likelier; delta debugging removes the others easily.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from random import Random
 

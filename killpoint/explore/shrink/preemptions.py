@@ -1,7 +1,5 @@
 """Shrinking candidates that replace random preemptions with a `Preemption` fault, which names a place and survives changes of timing."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from math import floor
 

@@ -15,8 +15,6 @@ A resampled schedule may have more actions than the current one, because irrelev
 virtual time, so hundreds of them cost as much as a few runs of the original.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from random import Random
 

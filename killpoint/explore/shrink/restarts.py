@@ -7,8 +7,6 @@ Each function takes the parent's record, the scenario, the boundaries to which f
 candidate for the shrinker to run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from random import Random
 

@@ -14,8 +14,6 @@ A candidate runs only as far as the failure needs:
   Beyond selecting candidates, a glance only repeats a hang that is already proved.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import closing, suppress
 from hashlib import blake2b

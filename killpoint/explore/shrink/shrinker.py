@@ -9,8 +9,6 @@ simplifies a schedule that is already readable.  Shrinking ends when a whole rou
 nothing.  If a limit ends it earlier, it can resume at the next group.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """Pure functions that return simpler or equivalent forms of schedules, actions and faults for the shrinker to try."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from random import Random
 

@@ -6,8 +6,6 @@ failures have one cause, so the first failure is kept in any case.
 The shrinker exchanges noise, faults and overlapping calls for each other, so such a difference alone is not a sign.
 """
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 from ...properties.history import Incident

@@ -1,7 +1,5 @@
 """Check a shrunk argument against its source in `@operation`."""
 
-from __future__ import annotations
-
 from ...properties.history import Value
 from ...sim.scenario import Unique, any_key
 from ...sim.scenario.argument_pools import argument_pool

@@ -4,8 +4,6 @@
 - Repeat a fault.  For example, an extra restart may write log entries that otherwise take many calls.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from random import Random
 

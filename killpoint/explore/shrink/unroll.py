@@ -1,7 +1,5 @@
 """Replace loads by the single calls that they have started in a run."""
 
-from __future__ import annotations
-
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ...sim.scenario.keys import name_arguments

@@ -4,8 +4,6 @@ They are in a subfolder, because every schedule in the folder itself counts as a
 files.  A checksum of the name and the content identifies those, so a file that the user has written, edited or renamed stays.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Callable

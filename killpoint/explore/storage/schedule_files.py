@@ -1,7 +1,5 @@
 """Name and write the files of schedules."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from contextlib import suppress

@@ -7,8 +7,6 @@
 - A result with a secret is not cached.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from copy import copy

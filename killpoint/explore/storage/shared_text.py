@@ -1,7 +1,5 @@
 """Remove this machine's folders, and the hashes of secrets, from the text in a schedule file."""
 
-from __future__ import annotations
-
 import os
 import re
 import sys

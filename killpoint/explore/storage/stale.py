@@ -5,8 +5,6 @@ the run then passes without meeting the situation that the schedule was saved fo
 that were injected, the digest of the scenario's source files, and the version of the simulator's behaviour (`codec.BEHAVIOUR`).
 """
 
-from __future__ import annotations
-
 from collections import Counter
 
 from ...report.formatting import clean, idle_text

@@ -7,8 +7,6 @@ Users publish schedule files, so the whole record stays in the local cache.  A p
 machine, by one digest of its modules.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import platform

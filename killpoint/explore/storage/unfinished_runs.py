@@ -3,8 +3,6 @@
 The files are in a subfolder, because every schedule in the folder itself counts as a failure to replay.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from hashlib import sha256
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Replace the secrets in a schedule's settings, arguments and faults by their sources, from which a replay fetches them."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -4,8 +4,6 @@ After a long run, a correct host may still wait for its next retry or copy a bac
 that its connection is dead.  Both can take far longer than `calm`, and waiting in every run would be slow.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from math import inf
 

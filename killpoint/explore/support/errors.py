@@ -1,7 +1,5 @@
 """Errors that both the schedule generator and plain scripts raise."""
 
-from __future__ import annotations
-
 from ...sim.scenario import ScenarioError
 
 __all__ = ["NemesisRefusedError"]

@@ -3,8 +3,6 @@
 The command line reads the seed before it imports the simulator, so this module uses only the standard library.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from pathlib import Path

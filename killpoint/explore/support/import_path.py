@@ -4,8 +4,6 @@ pytest's `pythonpath`, its root folders, a `conftest.py` and `python -m` all add
 installed packages are not recorded, because users change those to replay a failure against another version.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import site

@@ -4,8 +4,6 @@ A command, a search and a worker each enter their own `Limits`.  An interrupt of
 search concerns only the innermost, so a block with new `Limits` can repeat a failure after that time is up.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import Enum, auto
 from math import inf

@@ -6,8 +6,6 @@ The name is a hash with a random key that stays in the cache.  Equal records the
 confirm a guess at the content.  The cache is outside the project, because CI jobs upload all of `.killpoint/`.
 """
 
-from __future__ import annotations
-
 import hmac
 import json
 import re

@@ -3,8 +3,6 @@
 The pytest plugin sets them, and machines and clusters read them.
 """
 
-from __future__ import annotations
-
 import shlex
 import sys
 from binascii import crc32

@@ -4,8 +4,6 @@ The reason is free text, so it is compared by its *pattern*: the text without it
 because a duplicate in a report costs less than a hidden bug.
 """
 
-from __future__ import annotations
-
 import ast
 import re
 from functools import lru_cache

@@ -10,8 +10,6 @@ This is the only way in which a clock changes a schedule, and only a search with
 after a deferral, and after a failure in a worker.  It must then get the same schedule, so it remembers where each run has stopped.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

@@ -4,8 +4,6 @@ A process that runs schedules reports a digest of every module and data file in 
 receiver compares each digest with its own copy, which it locates without importing anything.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """Limit the progress lines that go to a file or a pipe, where no later line overwrites them."""
 
-from __future__ import annotations
-
 __all__ = ["LOG_INTERVAL", "PYTEST_INTERVAL", "Throttle"]
 
 LOG_INTERVAL = 30.0

@@ -8,8 +8,6 @@ within a limit.  Wall time counts wherever that cannot be read: for servers, pro
 Read a limit only between events, because a host sees simulated clocks.
 """
 
-from __future__ import annotations
-
 import os
 import threading
 import time

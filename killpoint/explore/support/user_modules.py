@@ -1,7 +1,5 @@
 """Import a user's module.  This needs no simulator, so checking a recorded history works where the simulator does not."""
 
-from __future__ import annotations
-
 import importlib
 import importlib.util
 import os

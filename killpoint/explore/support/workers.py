@@ -8,8 +8,6 @@ two processes, so nothing from a file or a network is unpickled.  A message that
 - A worker starts no thread, so its job can fork.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import signal

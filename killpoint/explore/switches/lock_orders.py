@@ -7,8 +7,6 @@ et al. 2009).  A cycle only guides preemptions, so one that cannot deadlock cost
 Cost: a look at the top of the stack for each acquisition, and a breadth-first search for each of at most `_MOST_SEARCHES` edges.
 """
 
-from __future__ import annotations
-
 import threading
 from collections import Counter
 from collections.abc import Iterator

@@ -5,8 +5,6 @@ Most of them access objects that threads really share.  Only such planned preemp
 of their functions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from math import sqrt
 from random import Random

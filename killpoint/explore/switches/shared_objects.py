@@ -6,8 +6,6 @@ request.  This survey therefore also looks at the objects on which each function
 Cost: a few microseconds for each observed call.
 """
 
-from __future__ import annotations
-
 import sys
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from collections import Counter, OrderedDict, defaultdict, deque

@@ -5,8 +5,6 @@ then their places.  Unlike PCT, it draws among the places at which the two threa
 a small test are soon exhausted, and a large test starts with the most suspicious places.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from itertools import accumulate, zip_longest

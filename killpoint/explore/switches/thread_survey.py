@@ -6,8 +6,6 @@ rated once each, however often they run, so a short window is as likely to be ch
 Cost: about a microsecond per observed line, and the analysis of each function that ran.
 """
 
-from __future__ import annotations
-
 import sys
 from collections import deque
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Show the real files of an app's project in its host's folder, by the same rules as in a simulation."""
 
-from __future__ import annotations
-
 import _io
 import posix
 import stat

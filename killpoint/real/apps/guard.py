@@ -4,8 +4,6 @@ CPython raises an audit event (PEP 578) before it changes a file.  Redirected ca
 path comes from a function that was not replaced, such as one that a library stored before the app started.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import sys

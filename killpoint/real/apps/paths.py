@@ -3,8 +3,6 @@
 This module calls `posix`, whose functions are never redirected.  Cost: one `lstat` for each component of a path.
 """
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import os

@@ -3,8 +3,6 @@
 `pathlib`, `shutil`, `tempfile`, `glob` and `os.path` are built on these functions.  The import system is not, so it finds the real code.
 """
 
-from __future__ import annotations
-
 import builtins
 import glob
 import inspect

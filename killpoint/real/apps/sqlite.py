@@ -4,8 +4,6 @@ SQLite asks its VFS for the full path of each database, and derives the names of
 `connect`, `file:` URIs, `ATTACH` and `VACUUM INTO`.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 from ctypes import CFUNCTYPE, c_char_p, c_int, c_void_p

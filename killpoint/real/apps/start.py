@@ -1,7 +1,5 @@
 """Give a host process the arguments, environment, modules and files that its app has in a simulation."""
 
-from __future__ import annotations
-
 import locale
 import os
 import sys

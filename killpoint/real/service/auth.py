@@ -11,8 +11,6 @@ The listener opens each connection with a single-use challenge of 32 random byte
 Traffic is not encrypted.  Use a tunnel on untrusted networks.
 """
 
-from __future__ import annotations
-
 import hmac
 import secrets
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """Start and stop service processes that outlive the command that started them."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import signal

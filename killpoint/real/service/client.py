@@ -3,8 +3,6 @@
 `UnreachableError` and `RefusedError` mean that the request had no effect.  `NoAnswerError` means that its outcome is unknown.
 """
 
-from __future__ import annotations
-
 import socket
 from time import monotonic
 from types import TracebackType

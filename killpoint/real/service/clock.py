@@ -1,7 +1,5 @@
 """Parse and format wall-clock times, which are held as seconds since the Unix epoch."""
 
-from __future__ import annotations
-
 import re
 import time
 from contextlib import suppress

@@ -5,8 +5,6 @@ at its last sync has lost acknowledged data.  If the process continued, a majori
 saved every second and compared at the next start.
 """
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from pathlib import Path

@@ -4,8 +4,6 @@ It differs from a simulated host in three ways.  Kill points do nothing.  Observ
 reply returns on the connection that carried the request.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Mapping
 from functools import partial

@@ -4,8 +4,6 @@ One process at a time owns a folder, through a lock that the kernel releases whe
 at its next checkpoint.  Acknowledged data is already on disk, so a stop needs no more cleanup than a kill.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import signal

@@ -4,8 +4,6 @@ The program assigns each client request a `Permission`.  It may be open to all, 
 rejected request is logged and its connection is closed.
 """
 
-from __future__ import annotations
-
 import hmac
 import socket
 from collections.abc import Callable, Mapping

@@ -4,8 +4,6 @@
 queue is full.  Undeliverable messages are not retried.  A returning member needs only the newest ones, which the program resends.
 """
 
-from __future__ import annotations
-
 import hmac
 import socket
 import sys

@@ -4,8 +4,6 @@ The listener sends a `Greeting` first.  A member replies with an `Introduction`,
 each prefixed with its MAC.  A client sends any number of `Ask` requests and gets an `Answer` to each.  `auth.py` describes the proofs.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 import msgspec

@@ -1,7 +1,5 @@
 """The status log of a service process: its latest observed values, and log lines for operators."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from datetime import UTC, datetime

@@ -7,8 +7,6 @@ A frame's length is checked before its body is awaited, so an unauthenticated pe
 `REQUEST` and `LONGEST`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from struct import Struct
 from typing import Protocol

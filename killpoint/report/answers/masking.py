@@ -1,7 +1,5 @@
 """Mask the secrets in the rows of an answer, before any view cuts or joins their fields."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import fields, replace
 

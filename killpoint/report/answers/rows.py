@@ -1,7 +1,5 @@
 """The rows of an answer.  Times are virtual seconds.  Values are text, made when they were seen, because objects change later."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Literal
 

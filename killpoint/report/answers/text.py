@@ -1,7 +1,5 @@
 """Format the rows of an answer for a terminal.  The rows are already masked, because a cut could separate a secret from its name."""
 
-from __future__ import annotations
-
 import linecache
 from collections.abc import Sequence
 

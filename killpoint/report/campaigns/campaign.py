@@ -1,7 +1,5 @@
 """Render the results of a campaign as terminal lines and as a script-free HTML page."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Mapping
 

@@ -1,7 +1,5 @@
 """Describe what the properties judged in a search, and what they lacked."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from difflib import get_close_matches
 

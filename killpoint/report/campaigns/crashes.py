@@ -1,7 +1,5 @@
 """The table of a crash sweep: hits, crashes and failures for each kind of injection point."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import msgspec

@@ -1,7 +1,5 @@
 """Decide whether a test passes.  Searches, machines, scripts, marked tests and crash sweeps all ask `decide`."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Sequence
 from typing import NamedTuple
 

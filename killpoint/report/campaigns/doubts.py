@@ -4,8 +4,6 @@ A search can pass because it tested nothing, like a Jepsen test in which every r
 chance.  So a doubt about something that never happened fails the test only once chance no longer explains it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import msgspec

@@ -1,7 +1,5 @@
 """Describe the failover time by which a search has scaled its faults."""
 
-from __future__ import annotations
-
 from ...sim.base.doubts import Doubt, Severity
 from ...sim.record import FailoverTime
 from ..formatting import clean

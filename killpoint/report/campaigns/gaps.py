@@ -1,7 +1,5 @@
 """Find the gaps of a search: the checks that it owes, and that no run has judged."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 

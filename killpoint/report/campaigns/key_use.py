@@ -1,7 +1,5 @@
 """Warn if the workload of a campaign could not have shown that writes were lost."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ...sim.base.doubts import Doubt, Severity

@@ -1,7 +1,5 @@
 """Count the marks that the runs of a search have given each check."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from math import inf
 

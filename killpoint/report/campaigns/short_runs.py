@@ -1,7 +1,5 @@
 """Count how far a search got in its list of short runs."""
 
-from __future__ import annotations
-
 import msgspec
 
 from ...sim.record import ShortRun

@@ -1,7 +1,5 @@
 """Count how far a search got in its list of single faults."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import msgspec

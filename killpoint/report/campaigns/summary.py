@@ -1,7 +1,5 @@
 """Render a `Tally` for the terminal, as a short summary or as tables."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from rich.columns import Columns

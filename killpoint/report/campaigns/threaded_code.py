@@ -1,7 +1,5 @@
 """Name the code that a search could not preempt or watch."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 import msgspec

@@ -4,8 +4,6 @@ The transactions are placed clockwise in the order of the edges.  Edge kinds dif
 text from the history is escaped.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from html import escape
 from math import cos, hypot, pi, sin

@@ -11,8 +11,6 @@ The canvas draws only the visible range, so large histories stay fast.  See `his
 The same input always gives the same page.  Size: about 60 kB plus 0.7 MB per 10,000 operations.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ...properties.history import Event, Operation

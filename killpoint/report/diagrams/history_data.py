@@ -4,8 +4,6 @@ Operations are integers in one flat list, about 30 bytes each.  Arguments, resul
 everything else, including the linearization points.  Cost: a few microseconds per operation and state.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from itertools import chain
 

@@ -1,7 +1,5 @@
 """Draw a static excerpt of a history.  See `stills.py`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ...properties.history import Operation, Outcome

@@ -5,8 +5,6 @@ nemesis, are paired by name: `start-x` lasts until `stop-x`, `kill` until `start
 instant.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from ...properties.history import Event, Incident

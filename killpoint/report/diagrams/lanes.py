@@ -9,8 +9,6 @@ Beyond `MANY` lanes, a new process reuses the lane of one that has finished.  Pr
 Cost: one pass over the operations, then O(n log n) for n processes.
 """
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_left
 from collections.abc import Mapping, Sequence

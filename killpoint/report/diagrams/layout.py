@@ -12,8 +12,6 @@ The page's script spaces the lanes to fit the window.  It also zooms, and folds 
 Cost: one pass over the events.  Heights are in pixels.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import groupby
 from math import sqrt

@@ -11,8 +11,6 @@ The same record always gives the same bytes.  Data from the run never becomes ma
 message.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from math import inf
 from re import sub

@@ -1,7 +1,5 @@
 """Draw a static excerpt of a space-time diagram.  See `stills.py`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ...sim.record import Record

@@ -6,8 +6,6 @@ and a style rule hides it wherever the frame has survived.
 A picture is an excerpt of bounded size, and its caption says how much it leaves out.  Lengths are in pixels.
 """
 
-from __future__ import annotations
-
 from base64 import b64encode
 from math import atan2, degrees
 

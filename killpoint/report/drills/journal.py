@@ -5,8 +5,6 @@ A journal uses dates, so run times are added to the wall-clock start of the run.
 `killpoint`.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterable
 from datetime import UTC, datetime, timedelta

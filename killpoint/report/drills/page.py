@@ -4,8 +4,6 @@ The markup is in `templates/drill.html`, and this module computes the coordinate
 close-up and for the whole run, because recovery often takes less than a tenth of the run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from math import floor, log10
 

@@ -4,8 +4,6 @@ The text, Markdown, HTML and journal are all rendered from one `DrillReport`, so
 it from the record of a run.
 """
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import msgspec

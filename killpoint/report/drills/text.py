@@ -3,8 +3,6 @@
 Names, values and errors from a scenario stay plain text: every character with a meaning in Markdown is escaped.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 

@@ -1,7 +1,5 @@
 """Add the actions of a schedule, and the damage of its crashes, to the steps of a story."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from math import isclose
 from typing import Literal

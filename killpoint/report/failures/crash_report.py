@@ -1,7 +1,5 @@
 """The part of a failure report that describes its crashes: where they happened, the resulting files, and the missing steps."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 import msgspec

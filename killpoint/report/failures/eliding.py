@@ -1,7 +1,5 @@
 """Shorten the texts of a table where its rows agree, and never where they differ."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Sequence
 from difflib import SequenceMatcher

@@ -1,7 +1,5 @@
 """Format the first new exceptions after a fault.  A retry loop or a catch-all handler often hides the cause of a failure."""
 
-from __future__ import annotations
-
 from ..formatting import clean, format_count, seconds
 from .story import RaisedError, Story
 

@@ -4,8 +4,6 @@ A line is identified by its two ends, such as an exception's type and the end of
 outer folders, and a very long line loses its middle.  If that is not enough, whole lines are left out.
 """
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Sequence

@@ -1,7 +1,5 @@
 """The notes that end the report of a run, on the terminal, in JSON and on the page.  Each needs only the run's record."""
 
-from __future__ import annotations
-
 from ...sim.record import Handling, Record
 from ..formatting import clean, clean_rows, seconds
 from ..handled import difference_lines, file_lines, rejection_lines, tail_lines, unanswered_lines

@@ -1,7 +1,5 @@
 """Format the places of a story.  Each has a heading that states a fact, such as "Raised at", and none is called the cause."""
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from ..formatting import clean, short

@@ -1,7 +1,5 @@
 """Render a race report as a part of a run's page.  Names and source code are escaped, so they stay text."""
 
-from __future__ import annotations
-
 from ..page import escape_html
 from .races import Interleaving, RaceReport, TextRow, build_text, closing_lines, heading_text, text_rows
 

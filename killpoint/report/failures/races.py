@@ -1,7 +1,5 @@
 """The part of a failure report that shows how the lines of threads and tasks were interleaved."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Literal, NamedTuple
 

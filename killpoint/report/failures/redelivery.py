@@ -1,7 +1,5 @@
 """The part of a failure report that says where a lost item still is, and whether a longer wait brings it back."""
 
-from __future__ import annotations
-
 import msgspec
 
 from ..formatting import clean

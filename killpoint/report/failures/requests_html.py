@@ -1,7 +1,5 @@
 """Render the request trees of a story as HTML that folds without a script.  Each row has a bar for its time, as in Jaeger."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ..formatting import clean, format_count, seconds

@@ -1,7 +1,5 @@
 """Format the sections of a short report.  Each function takes the `room` of its section in lines, and marks what it leaves out."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 import msgspec

@@ -1,7 +1,5 @@
 """Describe the state that hosts share although separate processes would not."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import msgspec

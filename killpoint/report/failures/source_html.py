@@ -1,7 +1,5 @@
 """Quote source lines as masked HTML."""
 
-from __future__ import annotations
-
 import linecache
 from collections.abc import Sequence
 from textwrap import dedent

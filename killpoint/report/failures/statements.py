@@ -1,7 +1,5 @@
 """The part of a failure report that shows how the clients' SQL statements and Redis commands were interleaved."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 import msgspec

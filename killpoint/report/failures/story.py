@@ -1,7 +1,5 @@
 """The story of a failure: one table of typed rows in the order of time, with the facts that further runs have shown."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 

@@ -5,8 +5,6 @@ rows say when it was opened, what happened, how it ended, and how the host that 
 each client and server port.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field

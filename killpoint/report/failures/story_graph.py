@@ -1,7 +1,5 @@
 """Order the rows of a story by Lamport's happened-before relation."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable
 from typing import TYPE_CHECKING

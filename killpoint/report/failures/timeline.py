@@ -1,7 +1,5 @@
 """Format the rows of a story for a terminal: a selection in the short report, and all of them with their numbers in the long form."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from functools import cache, partial

@@ -1,7 +1,5 @@
 """Render the timeline of a failure for the page and for notebooks.  A row unfolds into its source and its request tree, without a script."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from math import inf
 

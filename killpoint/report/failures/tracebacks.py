@@ -1,7 +1,5 @@
 """Reduce Python's tracebacks to the frame that the reader can act on."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple

@@ -4,8 +4,6 @@ TCP sends the bytes of a stream in order, so the decoders read the first send of
 order.  A request has arrived once all bytes up to its end are delivered.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence

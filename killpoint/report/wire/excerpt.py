@@ -1,7 +1,5 @@
 """Reduce a long table of statements to the rows of the story."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The model that the decoders share: a request with its reply, and the byte ranges that they occupy."""
 
-from __future__ import annotations
-
 import struct
 from abc import ABC, abstractmethod
 from dataclasses import dataclass, field

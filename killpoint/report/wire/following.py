@@ -9,8 +9,6 @@ A small number also occurs as a row id, a count or an option.  These rules leave
 A value is also followed by its **aliases**: the id that its `INSERT` returned, and the UUIDs that first appeared together with it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 

@@ -1,7 +1,5 @@
 """Find the HTTP/1 requests of a trace with their responses, and those that were sent again."""
 
-from __future__ import annotations
-
 import re
 import zlib
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Build the rows of the table of statements that show faults, failed connections and changes of role."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from itertools import groupby

@@ -1,7 +1,5 @@
 """Label the segments to and from servers with the statements and results that they carry."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Find the locks in Redis and PostgreSQL that are still held at the end of a trace, and that a connection has failed to acquire."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Separate the routine traffic between servers from the few commands that change a role."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 

@@ -8,8 +8,6 @@ While the server reads the data of a COPY, it ignores Sync.  The client may send
 end of the data is queued too.  In a COPY in both directions, which replication uses, each message of data is an exchange of its own.
 """
 
-from __future__ import annotations
-
 import struct
 from collections import deque
 from collections.abc import Sequence

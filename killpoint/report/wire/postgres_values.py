@@ -1,7 +1,5 @@
 """Format PostgreSQL's text and binary values as SQL literals."""
 
-from __future__ import annotations
-
 import re
 import struct
 from array import array

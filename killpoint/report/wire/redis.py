@@ -1,7 +1,5 @@
 """Decode a connection to Redis.  Replies come in the order of the commands, and pushes may come between them."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict, deque
 from collections.abc import Sequence

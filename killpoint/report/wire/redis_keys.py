@@ -1,7 +1,5 @@
 """Find the keys of a Redis command, by the key specifications of Redis 7.0."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 __all__ = ["locate_keys"]

@@ -1,7 +1,5 @@
 """Decode the two streams that only Redis servers use: the replication stream, and the bus of Redis Cluster."""
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Sequence
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Parse and format the values of RESP2 and RESP3, the protocols of Redis."""
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Find the statements that are idle polls, or repeat the previous round."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter, defaultdict
 from collections.abc import Collection, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Format and classify SQL text.  It is split into tokens, and never parsed."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

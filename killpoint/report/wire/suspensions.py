@@ -1,7 +1,5 @@
 """Find the statements that noise suspended after they had taken their snapshots, and the statements that ran meanwhile."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from math import inf

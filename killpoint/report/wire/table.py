@@ -1,7 +1,5 @@
 """Build the table of the statements in a run."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 

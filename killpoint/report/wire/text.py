@@ -1,7 +1,5 @@
 """Shorten decoded text, and hide the passwords in it."""
 
-from __future__ import annotations
-
 import re
 from base64 import b64decode
 from collections.abc import Iterable

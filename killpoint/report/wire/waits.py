@@ -7,8 +7,6 @@ function that sleeps, a timeout, or a reply that TCP held back.
 The time for which noise has suspended a statement is not a wait.  A pool has no locks, and answers when its database has answered.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 

@@ -1,7 +1,5 @@
 """Look up the private objects of Hypothesis, and refuse a version that lacks one to the machines that need them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from operator import attrgetter

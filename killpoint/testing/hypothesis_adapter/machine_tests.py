@@ -1,7 +1,5 @@
 """Build the test function of a state machine, with a seed or with saved choices."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

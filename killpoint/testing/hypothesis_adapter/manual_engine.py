@@ -1,7 +1,5 @@
 """Do the work of Hypothesis's engine for a machine whose steps the caller chooses."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from random import Random, getstate, setstate

@@ -1,7 +1,5 @@
 """Run Hypothesis's shrinker from a known example."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from random import Random

@@ -1,7 +1,5 @@
 """Run the examples of a machine's test one at a time, so that the caller owns the loop.  No engine starts for them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from random import Random

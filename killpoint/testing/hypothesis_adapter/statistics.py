@@ -1,7 +1,5 @@
 """Collect and print the statistics of a test whose examples run one at a time."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

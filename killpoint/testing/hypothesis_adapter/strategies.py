@@ -1,7 +1,5 @@
 """Strategies that make the primitive choices of Hypothesis themselves."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

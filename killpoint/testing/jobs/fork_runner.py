@@ -4,8 +4,6 @@ A worker only spares the test a task that passes and leaves nothing behind.  The
 its exceptions, its debugger and its variables are those of one job.
 """
 
-from __future__ import annotations
-
 import gc
 import os
 import pickle

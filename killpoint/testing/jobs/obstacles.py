@@ -1,7 +1,5 @@
 """Find the reasons why a forked worker cannot stand in for the process of a test.  Each reason continues "one job, because"."""
 
-from __future__ import annotations
-
 import io
 import logging
 import os

@@ -4,8 +4,6 @@ An instance of a class that is written in Python has all its state in attributes
 unless it is a value or its module is known to hide nothing.
 """
 
-from __future__ import annotations
-
 import logging
 import sys
 from collections.abc import Iterable, Iterator

@@ -1,7 +1,5 @@
 """`ClusterMachine`: a Hypothesis state machine whose rules are the methods of a `Cluster`."""
 
-from __future__ import annotations
-
 from ...sim.scenario import ScenarioError
 from .base_machine import BaseMachine
 from .standard.overrides import restrict_to_standard_rules

@@ -1,7 +1,5 @@
 """`machine`: the Hypothesis state machine whose schedules come from nemeses."""
 
-from __future__ import annotations
-
 import inspect
 from typing import ClassVar
 

@@ -8,8 +8,6 @@ Exit codes: 0 success, 1 a check failed, 2 no answer in time, 3 bad input, 130 i
 `installation.py` defines a cluster's files, and `cluster.py` sends requests to its processes.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from importlib import import_module

@@ -4,8 +4,6 @@ An unknown name, or that of a removed node, creates a folder for a new node.  Th
 Running processes keep their old addresses until they are restarted.
 """
 
-from __future__ import annotations
-
 import os
 from argparse import Namespace
 from collections.abc import Collection, Mapping

@@ -10,8 +10,6 @@ Such a node is new, or has lost its votes and acknowledged entries.  It ignores 
 Limit: a majority of whole folders that were copied before the first start, and that reaches no other node, looks like a new cluster.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The argument parser of `civictrust`.  It imports only the standard library, so that `--help` is fast."""
 
-from __future__ import annotations
-
 import argparse
 import os
 from collections.abc import Sequence

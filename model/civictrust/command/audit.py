@@ -1,7 +1,5 @@
 """The checks of `civictrust status` that read all documents and all leaves of the transparency log."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ..verification import verify_bundle

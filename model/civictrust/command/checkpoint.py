@@ -1,7 +1,5 @@
 """`civictrust checkpoint`: write the state, all documents and the transparency log to one file for `civictrust restore`."""
 
-from __future__ import annotations
-
 from argparse import Namespace
 from collections.abc import Iterator
 from pathlib import Path

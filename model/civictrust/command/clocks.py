@@ -1,7 +1,5 @@
 """Compare the nodes' clocks with this machine's, for `status` and `keys revoke`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 

@@ -3,8 +3,6 @@
 Requests are idempotent, so the client retries them on other nodes until one gives a final answer.
 """
 
-from __future__ import annotations
-
 from argparse import Namespace
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """`civictrust documents`: list the issued documents with their key, time, subject and verdict."""
 
-from __future__ import annotations
-
 from argparse import Namespace
 
 from ....properties.history import Value

@@ -8,8 +8,6 @@ majority needs no such agreement.  It takes the current time, which is new even 
 log refuses the epochs below the last one that it has seen, so a restore also begins above that one.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Collection
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The errors that `civictrust` prints without a traceback."""
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Iterator
 from contextlib import contextmanager

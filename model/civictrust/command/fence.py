@@ -15,8 +15,6 @@ epoch from a later restore without `restore.json`.
 The transparency log has its own fence, in `served_log.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 

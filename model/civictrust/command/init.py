@@ -1,7 +1,5 @@
 """`civictrust init`: create a cluster's folders, keys and configuration."""
 
-from __future__ import annotations
-
 import shlex
 import socket
 from argparse import Namespace

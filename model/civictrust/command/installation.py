@@ -15,8 +15,6 @@ The other files are JSON, with a versioned `format` and a `checksum` of the othe
 one flipped bit in an address or key could make a node diverge.
 """
 
-from __future__ import annotations
-
 import os
 import shlex
 import stat

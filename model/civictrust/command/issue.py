@@ -1,7 +1,5 @@
 """`civictrust issue`: issue a document."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import sys

@@ -3,8 +3,6 @@
 A random seed is generated here and sent to the leader, which derives the new secret from it and seals that.
 """
 
-from __future__ import annotations
-
 import shlex
 from argparse import Namespace
 from collections.abc import Collection, Mapping, Sequence

@@ -4,8 +4,6 @@ The log's tree depends only on the order of its leaves.  A checkpoint holds the 
 document.  Together they give the same tree, unless it had leaves that neither knows.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 from tempfile import TemporaryDirectory

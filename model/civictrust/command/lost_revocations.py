@@ -4,8 +4,6 @@
 because machines that restore separately may have different records, and their nodes would diverge.  This way the cluster gets the union.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Sequence
 from contextlib import suppress

@@ -3,8 +3,6 @@
 Changes are also recorded in `cluster.json`, so that restoring an older checkpoint does not undo them.
 """
 
-from __future__ import annotations
-
 from argparse import Namespace
 from collections.abc import Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Output of results as escaped text, as tables or as JSON."""
 
-from __future__ import annotations
-
 import json
 from argparse import Namespace
 from collections.abc import Mapping, Sequence

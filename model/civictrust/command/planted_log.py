@@ -1,7 +1,5 @@
 """A planted bug: a transparency log that records the epoch of a restore, but serves every epoch."""
 
-from __future__ import annotations
-
 from . import serve
 from .arguments import parse
 from .served_log import LogHost

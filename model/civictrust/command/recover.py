@@ -3,8 +3,6 @@
 Nodes also do this periodically by themselves.  This command runs recovery at once and reports the counts.
 """
 
-from __future__ import annotations
-
 from argparse import Namespace
 
 from .arguments import GOOD, UNKNOWN

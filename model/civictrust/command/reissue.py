@@ -1,7 +1,5 @@
 """`civictrust reissue`: issue successors for suspect documents.  Repeating the command creates no duplicates."""
 
-from __future__ import annotations
-
 from argparse import Namespace
 
 from .arguments import FAILED, GOOD

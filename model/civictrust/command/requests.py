@@ -1,7 +1,5 @@
 """Access rules for client requests, and the wire encoding of Raft messages."""
 
-from __future__ import annotations
-
 from ....properties.history import Value
 from ....real.service.listener import Permission
 from ...raft import RaftMessage, decode_message, encode_message

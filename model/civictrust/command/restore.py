@@ -10,8 +10,6 @@ old data (`epochs.py`).
 Everything after the checkpoint is lost, except the recorded revocations, which the nodes apply before they serve (`lost_revocations.py`).
 """
 
-from __future__ import annotations
-
 import shutil
 from argparse import Namespace
 from collections.abc import Iterator, Sequence

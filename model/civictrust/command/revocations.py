@@ -6,8 +6,6 @@ missing, as after a restore from another folder.  A key that was made after the 
 name, so that no other key is mistaken for it.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import shlex

@@ -8,8 +8,6 @@ keeps it in its snapshots.  The name includes the epoch, because after a restore
 outlasts its epoch, so that a folder which has not recorded it does not miss the node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 
 import trio

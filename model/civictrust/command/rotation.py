@@ -8,8 +8,6 @@ The new secrets travel in files, because the thief can read whatever the old one
 3. `finish` revokes the earlier keys, and then logs a marker.  Nodes sign nothing while their ledger lacks that marker.
 """
 
-from __future__ import annotations
-
 import os
 import shlex
 from argparse import Namespace

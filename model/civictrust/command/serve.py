@@ -1,7 +1,5 @@
 """`civictrust serve`: run one node or the transparency log."""
 
-from __future__ import annotations
-
 import signal
 import sys
 import time

@@ -4,8 +4,6 @@ The log stores the latest epoch that has had a leader, and drops the submissions
 announcement to all nodes, since an old majority may reach the log and no restored node.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from ....properties.history import Value

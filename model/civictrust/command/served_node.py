@@ -1,7 +1,5 @@
 """The node that `civictrust serve` runs."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 import msgspec

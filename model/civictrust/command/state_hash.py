@@ -4,8 +4,6 @@ Each node reports its applied index and state hash.  Under load the indices rare
 a hash for one index.
 """
 
-from __future__ import annotations
-
 from argparse import Namespace
 
 from .arguments import FAILED, GOOD, UNKNOWN

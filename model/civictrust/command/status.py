@@ -3,8 +3,6 @@
 Every process is asked directly, so a partitioned or starting node can report its own state.
 """
 
-from __future__ import annotations
-
 import time
 from argparse import Namespace
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """`civictrust stop`: stop a process that runs on this machine."""
 
-from __future__ import annotations
-
 from argparse import Namespace
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Find the processes that still run when a restore begins.  An old majority and the restored one would both acknowledge requests."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial

@@ -8,8 +8,6 @@ A key's documents are suspect from the first one for which one of these holds:
 - The client that requested it dated it between the theft and now.  This shows a wrong ledger time even after the clocks were set.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 

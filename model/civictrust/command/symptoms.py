@@ -4,8 +4,6 @@ These faults leave a node in mode `normal` between two attempts, so its mode alo
 because the node restarts after a disk error.  Each symptom expires, so a cured cluster is well again without another write.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterator
 from math import ceil, inf

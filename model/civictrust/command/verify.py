@@ -4,8 +4,6 @@ The transparency log, the registrar and the issuer each sign part of a bundle, a
 runs locally and need not trust the node that sent the bundle.  Saved bundles need no node at all.
 """
 
-from __future__ import annotations
-
 from argparse import Namespace
 from collections.abc import Iterable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Faults that only CivicTrust's drills inject."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, ClassVar
 
 from ....sim.fault import Fault, FaultOutcome

@@ -1,7 +1,5 @@
 """The key-compromise drill: a signing key is stolen and used, and the operator follows the runbook."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Self
 

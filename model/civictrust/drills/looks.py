@@ -1,7 +1,5 @@
 """Queries about the documents and nodes in a recorded CivicTrust run."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from ....properties.history import Incident, Observe, Operation

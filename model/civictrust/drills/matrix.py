@@ -1,7 +1,5 @@
 """The chaos matrix: eight failures, each with its expected degraded mode and recovery condition."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import UTC, datetime
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The node-crash drill: the leader is killed while documents are being issued."""
 
-from __future__ import annotations
-
 from typing import Self
 
 import msgspec

@@ -3,8 +3,6 @@
 A client's retry would finish the issuance before recovery runs, so this drill's clients send each request once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 
 import msgspec

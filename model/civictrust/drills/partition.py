@@ -1,7 +1,5 @@
 """The partition drill: split the cluster, send requests to both sides, heal the network and compare the nodes."""
 
-from __future__ import annotations
-
 from typing import Self
 
 import msgspec

@@ -4,8 +4,6 @@ The phase methods only record a plan.  `wait_and_verify` turns the plan into a s
 the same in simulation and in a real run, and the schedule in its result can be replayed.
 """
 
-from __future__ import annotations
-
 import shlex
 from datetime import UTC, datetime
 from pathlib import Path

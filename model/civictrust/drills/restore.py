@@ -4,8 +4,6 @@ The state must match the checkpoint, every document must verify, every revocatio
 anchored.  Revocations are compared with the first cluster's observations, because the checkpoint itself might lack one.
 """
 
-from __future__ import annotations
-
 from base64 import b64encode
 from io import BytesIO
 from typing import Self

@@ -3,8 +3,6 @@
 The checkpoint is a setting of the schedule, so one file replays the run and every host of a real run can read it.
 """
 
-from __future__ import annotations
-
 from base64 import b64decode
 from collections.abc import Mapping, Sequence
 from io import BytesIO

@@ -1,7 +1,5 @@
 """Execution of drill schedules in the simulator or as real runs."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from ....explore.drills import Runner, simulated

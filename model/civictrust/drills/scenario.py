@@ -4,8 +4,6 @@ Drills call these operations at planned times, and exploration never generates t
 show a node's own view, for example that it is in the minority.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

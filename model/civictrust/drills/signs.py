@@ -1,7 +1,5 @@
 """Signs that detect the degraded states which a node's `mode` observation does not show."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import msgspec

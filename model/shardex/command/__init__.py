@@ -5,8 +5,6 @@ Results go to standard output, and progress and errors to standard error.  With 
 Exit codes: 0 success, 1 damage or data loss found, 3 bad input or a failed write, 130 interrupted.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """The arguments of `shardex`.  This module does not import numpy, so that `shardex --help` is fast."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Sequence
 from pathlib import Path

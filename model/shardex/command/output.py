@@ -1,7 +1,5 @@
 """Print results and show progress bars."""
 
-from __future__ import annotations
-
 import codecs
 import json
 import sys

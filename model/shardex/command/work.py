@@ -1,7 +1,5 @@
 """The implementation of each `shardex` subcommand."""
 
-from __future__ import annotations
-
 import json
 import os
 from argparse import Namespace

@@ -12,8 +12,6 @@ open at once, not counting pending ones.  All other searches stay in Python.
 Memory: about 100 bytes per operation and state, and 48 bytes plus one bit per pending operation for each failed configuration.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from importlib import import_module
 from typing import TYPE_CHECKING, Any

@@ -13,8 +13,6 @@ The mask has at most `BITS` bits, because integers are signed.  A set of pending
 function mirrors a method of `Search`, whose module explains the algorithm.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 import numpy as np

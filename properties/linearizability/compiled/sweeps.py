@@ -4,8 +4,6 @@
 from the operations (`specialized/value_intervals.py`) stays in Python, and takes longer than these sweeps.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -10,8 +10,6 @@ all violations are worded in one place, and the search cross-checks the checker.
 No checker applies to a subclass that changes a built-in model's behavior (see `specification.overridden`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 

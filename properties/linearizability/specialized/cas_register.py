@@ -40,8 +40,6 @@ Cost: O(n log n) to sort the chains, and otherwise linear.  The algorithm is Kil
 tests compare it with the search and with brute force.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ...history import Operation, Outcome, Value, call_text, render

@@ -21,8 +21,6 @@ sum of all certain additions and all possible decrements, and at most the same w
 violation.  If the two bounds are equal for every read, the history is valid.  Otherwise the search must decide.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Sequence
 from heapq import heappop, heappush

@@ -22,8 +22,6 @@ Sources: Henzinger, Sezgin & Vafeiadis, "Aspect-oriented linearizability proofs"
 log n) bound is from Lee & Mathur, OOPSLA 2025, arXiv 2410.04581.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Sequence
 from itertools import accumulate

@@ -18,8 +18,6 @@ Cost: O(n log n + m), where m is the total number of elements in all reads.  For
 and Jepsen's `set-full` checker.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from ...history import Operation, Value, render

@@ -4,8 +4,6 @@ Both are stored in lists with 2^k leaves, in heap layout, and are updated bottom
 iterations for a million moments.  `compiled/sweeps.py` compiles the three functions with numba, so they must stay within its subset.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 __all__ = ["CoverageTree", "Spans", "find_uncovered_moment", "remove_interval", "take_containing"]

@@ -31,8 +31,6 @@ is split.  `kv_projection.py` reduces a violation to a few operations.  The algo
 appends in the same way (Kingsbury & Alvaro 2020, "traceability").
 """
 
-from __future__ import annotations
-
 from array import array
 from bisect import bisect_right
 from collections import defaultdict

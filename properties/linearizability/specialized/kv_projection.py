@@ -9,8 +9,6 @@ so the messages mention only the projected strings.  Without appends, values are
 each get.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Such a value must be the key's initial value.  So it cannot be read after a writ
 they must match the initial value if that is specified.  Everything else is left to the search.  Cost: O(n).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from ...history import FAIL, Operation, Value, render

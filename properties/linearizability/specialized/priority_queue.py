@@ -16,8 +16,6 @@ A pending poll removed one of the values that no completed poll returned, or not
 stayed, and invalid if it has a violation even without them.  Otherwise the search must decide.
 """
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Callable, Sequence
 from heapq import heappop, heappush

@@ -29,8 +29,6 @@ Cost: O(n log n) with few clients.  The algorithm is Killpoint's own.  `tests/pr
 with the general search.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import defaultdict, deque
 from collections.abc import Sequence

@@ -17,8 +17,6 @@ non-linearizable history.  For context, the conflict also includes the last writ
 A differential test compares this checker with the search.
 """
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

@@ -5,8 +5,6 @@ value is checked alone, for being removed more often than it was inserted.  Then
 checker.  Cost: O(n log n).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from ...history import Operation, render

@@ -1,7 +1,5 @@
 """The result type of the specialized checkers."""
 
-from __future__ import annotations
-
 from typing import NamedTuple, Self
 
 from ...history import Operation, Value, render

@@ -17,8 +17,6 @@ removed twice, the search must decide.
 Source of the principle: Lee & Mathur, OOPSLA 2025, arXiv 2410.04581.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ...history import Operation, Value, render

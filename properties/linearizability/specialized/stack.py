@@ -20,8 +20,6 @@ found.
 Pending pops are handled as in `priority_queue.py`.
 """
 
-from __future__ import annotations
-
 from array import array
 from bisect import bisect_left
 from collections.abc import Sequence

@@ -13,8 +13,6 @@ moment, each value's enqueue has not returned and can wait, or its dequeue was c
 in time order.  So the n-th remaining value covers the time from the return of its enqueue to the call of the n-th pending dequeue.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ...history import Operation

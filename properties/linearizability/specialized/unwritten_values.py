@@ -5,8 +5,6 @@ can hold only its initial value, a written value, or the new value of a cas that
 violation by itself.  Cost: O(n).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

@@ -12,8 +12,6 @@ million scattered objects costs as much as the whole check.  They are renumbered
 of a small, hand-written history share an index, and then the return goes first.
 """
 
-from __future__ import annotations
-
 from array import array
 from bisect import bisect_left
 from collections.abc import Sequence

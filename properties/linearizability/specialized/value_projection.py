@@ -4,8 +4,6 @@ Deleting all operations on a value from a linearization leaves a valid lineariza
 the whole history.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from operator import attrgetter

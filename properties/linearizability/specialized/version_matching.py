@@ -7,8 +7,6 @@ versions.  The rest need an augmenting path (Berge 1957).  If there is none, the
 Cost: O(n log n), plus a scan of the fitting changes for each version on an augmenting path.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple

@@ -14,8 +14,6 @@ The checker does not apply if a change returned no version, or a read returned a
 is the zone test of `register.py` with a known order.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 

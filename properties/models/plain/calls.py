@@ -5,8 +5,6 @@ is a single value, a tuple in the method's order, or a mapping.  A failure there
 exception of the model (see `linearizability/plain_rejections.py`).
 """
 
-from __future__ import annotations
-
 import inspect
 import re
 from collections.abc import Collection, Iterable, Mapping

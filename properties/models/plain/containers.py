@@ -4,8 +4,6 @@ A hash table that misses a key has not compared it with a placeholder, which may
 it hands its keys to other code in C, it reports that the attempt is `unwatched`.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, ItemsView, Iterable, Iterator, KeysView, Mapping, Sequence
 from itertools import chain

@@ -3,8 +3,6 @@
 The guards cannot be removed, so they are only for a child that exits after one call.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

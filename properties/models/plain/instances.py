@@ -5,8 +5,6 @@ field.  Containers of scalars take a fast path, which is about ten times faster 
 a state that cannot be copied is replayed, and one without a fingerprint equals no other.
 """
 
-from __future__ import annotations
-
 import copy
 import copyreg
 import math

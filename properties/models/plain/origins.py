@@ -3,8 +3,6 @@
 A class takes the oldest copy that has it.  So the classes of a test suite share one, in which none of them has run.
 """
 
-from __future__ import annotations
-
 import atexit
 import os
 import threading

@@ -5,8 +5,6 @@ an enum member into its value, and a UUID or a date into text, so those forms ma
 count.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict, UserList, deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence, ValuesView
 from collections.abc import Set as AbstractSet

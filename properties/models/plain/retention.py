@@ -5,8 +5,6 @@ is recalled by replaying the calls since its checkpoint.  A state with n items i
 costs a few copies.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 

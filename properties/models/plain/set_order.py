@@ -4,8 +4,6 @@ A process cannot change its seed, and another could not import every class.  So 
 from their source, with a hook around each iterable and each callee.  A function without a source stays as it is.
 """
 
-from __future__ import annotations
-
 import ast
 import linecache
 import threading

@@ -1,7 +1,5 @@
 """Jepsen's `kafka` workload: partitioned logs with producers, consumers and transactions."""
 
-from __future__ import annotations
-
 from .property import KINDS, KafkaLog
 from .transactions import CYCLES
 

@@ -1,7 +1,5 @@
 """Check that each producer's offsets increase and that each consumer continues where it stopped."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 from operator import itemgetter

@@ -4,8 +4,6 @@ With a million operations, memory use dominates the run time.  Sends and polls a
 repeated poll is skipped with one subset test against `PartitionLog.shown`.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field

@@ -5,8 +5,6 @@ Jepsen's `kafka` workload uses micro-operations such as `[[:send k v] [:poll]]`,
 ...)}`.  An unknown offset is None.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import TypeGuard
 

@@ -34,8 +34,6 @@ The anomaly names come from Jepsen's `tests/kafka.clj`.  Unlike Jepsen, this che
 Kafka allows.  It also compares a process's sends across changes of subscription, which do not affect a producer.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial

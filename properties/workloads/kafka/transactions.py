@@ -15,8 +15,6 @@ Polls of unknown outcome count like other polls.  A message with several possibl
 duplicates disable the `ww` edges.  Cost: linear in the messages sent and polled.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from functools import partial
 from itertools import islice

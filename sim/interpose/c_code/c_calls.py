@@ -10,8 +10,6 @@ No exception can pass through C.  The hook therefore records the crash and stops
 Cost: about 10 ms per process to find the slots, and 0.1 us per slot whenever a world starts or stops being driven.
 """
 
-from __future__ import annotations
-
 import _imp
 import ctypes
 import errno

@@ -4,8 +4,6 @@ Other clocks stay real, because C code uses them for its own waits, which take r
 a library may make one only at its first call in the process.
 """
 
-from __future__ import annotations
-
 import ctypes
 import sys
 from collections.abc import Callable

@@ -6,8 +6,6 @@ the calls of that library alone.  The slots are listed in the library's ELF relo
 This works on 64-bit Linux for x86 and ARM.
 """
 
-from __future__ import annotations
-
 import _ctypes
 import ctypes
 import mmap

@@ -5,8 +5,6 @@ A function that was made from a `CFUNCTYPE` prototype has no name, so the protot
 Looking a function up is no escape, because libraries probe for functions that they never call.
 """
 
-from __future__ import annotations
-
 import ctypes
 import sys
 from collections.abc import Iterable

@@ -4,8 +4,6 @@ A hook has to take the interpreter's lock.  Libraries read clocks often, also in
 that could deadlock.  A *gate* passes such calls straight to the C library.  It is not compiled, because users may have no compiler.
 """
 
-from __future__ import annotations
-
 import ctypes
 import mmap
 import os

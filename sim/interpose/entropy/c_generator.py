@@ -4,8 +4,6 @@ In glibc both functions draw from a buffer that `setstate` exchanges.  That reac
 outside runs as it was.  The hosts of a run share the buffer.
 """
 
-from __future__ import annotations
-
 import ctypes
 
 from ...noise import keyed_integer

@@ -10,8 +10,6 @@ slot and the hook in `object.__init_subclass__` stay after the run.
 Cost: about 1 microsecond for each hash of such an instance.
 """
 
-from __future__ import annotations
-
 import ctypes
 import sys
 import weakref

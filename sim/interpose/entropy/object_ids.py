@@ -8,8 +8,6 @@ once a module with a known caller is imported.  It replaces the built-in, becaus
 change of shared state, and would miss scripts and other code outside `sys.modules`.
 """
 
-from __future__ import annotations
-
 import builtins
 import copy
 import pprint

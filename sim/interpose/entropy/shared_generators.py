@@ -7,8 +7,6 @@ The module may have been imported before Killpoint, so a generator without a see
 first draw.
 """
 
-from __future__ import annotations
-
 import _random
 import gc
 from functools import cache, partial

@@ -4,8 +4,6 @@ Shared timestamps would order the ids of all hosts, whatever their clocks show. 
 `default_factory=uuid.uuid7`, so the function objects themselves are changed while a world is driven.
 """
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Callable
 from functools import partial

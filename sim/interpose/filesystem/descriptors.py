@@ -1,7 +1,5 @@
 """The functions of `os` that work on descriptors.  A descriptor that the host has not opened on its disk goes to the real function."""
 
-from __future__ import annotations
-
 import errno
 import os
 import posix

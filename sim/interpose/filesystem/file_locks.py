@@ -1,7 +1,5 @@
 """The module `fcntl` on a host's files: descriptor flags, status flags and locks.  The locks are kept by `lock_table.py`."""
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import os

@@ -4,8 +4,6 @@ A host's files begin at `/`, which is also its first working directory.  Nothing
 the folders of the interpreter and of packages, real files can be read and not written.  The file system itself is in `sim/fs/`.
 """
 
-from __future__ import annotations
-
 import builtins
 import errno
 import importlib.util

@@ -1,7 +1,5 @@
 """The file state of one process: its descriptors, its working directory and its umask."""
 
-from __future__ import annotations
-
 import errno
 import os
 from collections.abc import Callable

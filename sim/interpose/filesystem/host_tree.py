@@ -1,7 +1,5 @@
 """Show the disk of an in-process host over its project's files.  Unlike `project_overlay.py`, this copies nothing to the disk."""
 
-from __future__ import annotations
-
 import posixpath
 from copy import deepcopy
 from functools import partial

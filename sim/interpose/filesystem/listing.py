@@ -1,7 +1,5 @@
 """`os.listdir` and `os.scandir` on a host's disk.  The order of the names depends on the seed."""
 
-from __future__ import annotations
-
 import errno
 import os
 from typing import TYPE_CHECKING, Any, Self

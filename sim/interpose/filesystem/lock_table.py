@@ -4,8 +4,6 @@ A `flock` and an open file description lock belong to an open file.  A tradition
 process, so it conflicts only with open file description locks.  A call that has to wait can do so in a thread of the host.
 """
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Callable
 from typing import TYPE_CHECKING, NamedTuple

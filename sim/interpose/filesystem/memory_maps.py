@@ -4,8 +4,6 @@ A map is a real `mmap` of anonymous memory, so `re`, `struct` and NumPy can use 
 A store through a method of the map is a boundary.  A store through its buffer is noticed at the next boundary.
 """
 
-from __future__ import annotations
-
 import errno
 import mmap
 import sys

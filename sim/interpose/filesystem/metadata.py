@@ -3,8 +3,6 @@
 A host's program runs as the superuser, so permission bits are recorded and never deny anything.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import stat

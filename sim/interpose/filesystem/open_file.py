@@ -3,8 +3,6 @@
 Reads, writes, truncations and syncs are disk operations, and therefore boundaries.  Only a sync takes virtual time.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 from bisect import bisect_right

@@ -1,7 +1,5 @@
 """Patch the references to functions of `os` that the standard library took at import."""
 
-from __future__ import annotations
-
 import os
 import tempfile
 from collections.abc import Iterable, Iterator

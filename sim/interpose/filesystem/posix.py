@@ -3,8 +3,6 @@
 Errors are checked in the order in which Linux checks them.  `tests/sim/conformance` compares them with the real kernel.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 from collections.abc import Callable, Iterator

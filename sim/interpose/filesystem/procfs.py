@@ -4,8 +4,6 @@ Ids, threads, descriptors and the uptime describe the simulated process.  Memory
 `os.getloadavg` and `resource.getrusage` agree with these files.
 """
 
-from __future__ import annotations
-
 import os
 import resource
 import sys

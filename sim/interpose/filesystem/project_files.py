@@ -7,8 +7,6 @@ An app does not see what a deployment would lack: dot files, the files that git 
 a developer's last real run.  Source files are visible in any case, because some are generated.
 """
 
-from __future__ import annotations
-
 import os
 import posixpath
 import subprocess

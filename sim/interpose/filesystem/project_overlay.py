@@ -4,8 +4,6 @@ A read through a real path goes to the real file.  Any other use first copies th
 on the disk decides, so a removed file stays removed.
 """
 
-from __future__ import annotations
-
 import os
 import posixpath
 import sys

@@ -6,8 +6,6 @@ would otherwise reach the file after the run.
 Cost: about 0.5 microseconds for each `write` of a file object while a world is driven.
 """
 
-from __future__ import annotations
-
 import fcntl
 import io
 import os

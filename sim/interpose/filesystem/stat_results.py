@@ -1,7 +1,5 @@
 """Build an `os.stat_result` with all the fields that this platform has."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from typing import Any

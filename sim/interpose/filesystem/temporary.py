@@ -1,7 +1,5 @@
 """Give `tempfile` a host's folder and names."""
 
-from __future__ import annotations
-
 import os
 import tempfile
 from typing import Any

@@ -1,7 +1,5 @@
 """Name resolution for hosts: `socket.getaddrinfo` and related functions, which know only the hosts of the world."""
 
-from __future__ import annotations
-
 import encodings.idna  # noqa: F401  # a host must not be the first to import it
 import socket
 from typing import TYPE_CHECKING, Any

@@ -4,8 +4,6 @@
 descriptor, and implements the timeout by polling before a non-blocking system call.  Its real descriptor is always -1.
 """
 
-from __future__ import annotations
-
 import io
 import socket
 import struct

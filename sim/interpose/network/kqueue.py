@@ -3,8 +3,6 @@
 Only the selector's use of a kqueue is simulated: level-triggered events for reading and writing.  `select.kqueue` itself is refused.
 """
 
-from __future__ import annotations
-
 import select
 import selectors
 from collections.abc import Iterable

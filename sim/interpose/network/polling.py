@@ -4,8 +4,6 @@ A call returns at once if a descriptor is ready.  Otherwise a host thread waits 
 whole host pauses for the timeout, as in `time.sleep`.  Simulated files are always ready.
 """
 
-from __future__ import annotations
-
 import os
 import select
 import selectors

@@ -1,7 +1,5 @@
 """Keep hosts from the real machine's proxy in an opener of `urllib` that was built outside them, as by an earlier call of `urlopen`."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterable
 from typing import Any

@@ -4,8 +4,6 @@ A subclass always derives from the real class, whether it was defined before a r
 host, the instance gets a class that has `HostSocket` between the subclass and `socket.socket`, so `super()` reaches the simulated methods.
 """
 
-from __future__ import annotations
-
 import socket
 import ssl
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The functions of `os` and `fcntl` on the descriptors of sockets, pipes and epoll objects."""
 
-from __future__ import annotations
-
 import fcntl
 import io
 import os

@@ -1,7 +1,5 @@
 """Hide the real machine's proxy settings on macOS, where `urllib` and its users read them through `_scproxy` and not from variables."""
 
-from __future__ import annotations
-
 import sys
 from importlib import import_module
 

@@ -3,8 +3,6 @@
 asyncio, trio, anyio and the simulated `wrap_socket` all use an `ssl.SSLObject`, so its methods see every connection.
 """
 
-from __future__ import annotations
-
 import ssl
 import sys
 from dataclasses import dataclass

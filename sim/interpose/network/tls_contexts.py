@@ -6,8 +6,6 @@ A context that was created at import is shared by all hosts and runs.  Each proc
 and its connections take their certificates from there.  With `shared_tls_loads`, a load also goes into the context itself.
 """
 
-from __future__ import annotations
-
 import _ssl
 import os
 import re

@@ -3,8 +3,6 @@
 OpenSSL verifies at the host's time.  The callback changes only the result for a date, so signatures, trust and names are checked as usual.
 """
 
-from __future__ import annotations
-
 from functools import cache, partial
 from typing import TYPE_CHECKING, Any
 

@@ -4,8 +4,6 @@ Most of `trio.socket` runs unchanged, including connecting, streams, listeners a
 this module calls the same method of a `HostSocket`.  It uses private names of trio (see `sim/trio_engine/`).
 """
 
-from __future__ import annotations
-
 import socket as stdlib
 from collections.abc import Awaitable, Callable, Mapping
 from functools import wraps

@@ -6,8 +6,6 @@ which reaches every reference to them.  Callers outside hosts, and the hosts of 
 Process hosts need no patch, because their OpenSSL is seeded by the preloaded `getentropy`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from functools import partial
 from random import Random

@@ -4,8 +4,6 @@ NumPy gives the descriptor of an ordinary file to the C library, which does not 
 calls `read` and `write`.  Its function `isfileobj` chooses between the two, so the replacement returns False for a host's file.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 from functools import partial

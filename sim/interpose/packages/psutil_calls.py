@@ -1,7 +1,5 @@
 """Redirect the C functions of psutil that take a process id.  A host's id may also belong to a real process, which they would change."""
 
-from __future__ import annotations
-
 import errno
 import os
 import sys

@@ -4,8 +4,6 @@ Each function takes the generator, the real function and its arguments.
 They use the package's compiled module, which the public modules wrap in every version.
 """
 
-from __future__ import annotations
-
 import base64
 import math
 from collections.abc import Callable

@@ -5,8 +5,6 @@ them with the wrong arguments, or corrupt memory.  So they are lifted whenever i
 functions.  Those read the "original" time, which for a host is the virtual one.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import partial

@@ -4,8 +4,6 @@ While a world with threads is driven, `import uvloop` gives a module with the sa
 imported before the run gets the same functions.  Only a class that was taken from it before the run cannot be replaced, and raises an error.
 """
 
-from __future__ import annotations
-
 import importlib.util
 import sys
 from collections.abc import Callable

@@ -4,8 +4,6 @@ With `select`, waitress closes each connection whose descriptor is 1,024 or more
 applies that limit to the numbers that a real process would have, so hosts skip waitress's check.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 from functools import partial

@@ -3,8 +3,6 @@
 The rules follow setuid(2), setreuid(2), setresuid(2), setsid(2), setpriority(2) and sched_setaffinity(2).
 """
 
-from __future__ import annotations
-
 import errno
 import grp
 import os

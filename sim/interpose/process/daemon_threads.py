@@ -4,8 +4,6 @@ Each one is a host thread, like a call of `trio.to_thread.run_sync` that no task
 Other threads are refused, because they would have to outlive the event loop.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from functools import partial

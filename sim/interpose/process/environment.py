@@ -5,8 +5,6 @@ A host never sees the real machine's proxy variables.
 Other hosts, later starts and C code do not see the copy.  `os.putenv` itself changes only the real environment, so it remains an escape.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import MutableMapping

@@ -1,7 +1,5 @@
 """`atexit` for hosts.  The hooks run when the process ends by itself, and never after a kill or a crash."""
 
-from __future__ import annotations
-
 import atexit
 import sys
 from collections.abc import Callable

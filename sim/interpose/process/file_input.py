@@ -1,7 +1,5 @@
 """Give each process its own current input of `fileinput`, which that module keeps in a global."""
 
-from __future__ import annotations
-
 import fileinput
 from types import FunctionType
 from typing import Any

@@ -1,7 +1,5 @@
 """Tie the callbacks of `weakref.finalize` to the world of the host that registers them.  `engines/finalizers.py` gives the reason."""
 
-from __future__ import annotations
-
 import weakref
 from collections.abc import Callable
 from functools import wraps

@@ -5,8 +5,6 @@ Otherwise it interrupts the main thread's wait.  A signal without a handler has 
 program.  That counts as a crash if the program sent the signal itself.  A signal that the main thread blocks stays pending.
 """
 
-from __future__ import annotations
-
 import _thread
 import errno
 import operator

@@ -4,8 +4,6 @@ Settings that the simulator overrides anyway, such as the garbage collector's, a
 real interpreter, such as the locale, are shared by the hosts of a world and are in force only while that world is driven.
 """
 
-from __future__ import annotations
-
 import _thread
 import gc
 import locale

@@ -4,8 +4,6 @@
 Counting changes neither the history nor the digest, and keeps none of the program's objects alive.
 """
 
-from __future__ import annotations
-
 import threading
 import traceback
 import weakref

@@ -8,8 +8,6 @@ Frameworks catch the exceptions of handlers, so a failed assertion in a handler 
 - formats its traceback, as `socketserver` does.
 """
 
-from __future__ import annotations
-
 import logging
 import sys
 import traceback

@@ -7,8 +7,6 @@ program that checks for existing handlers before adding its own would also find 
 Levels are shared by the hosts of a world and restored when the world ends.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Iterator, MutableMapping
 from functools import wraps

@@ -5,8 +5,6 @@ host run.  The event loop cannot do that.  If it waits with a timeout, the host 
 error.  Locks that were created outside a host, such as at import, are real.
 """
 
-from __future__ import annotations
-
 import multiprocessing
 import multiprocessing.synchronize
 import queue

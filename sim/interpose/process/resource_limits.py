@@ -1,7 +1,5 @@
 """`resource.getrlimit`, `setrlimit` and `prlimit` for hosts.  Each process has its own limits, and the real ones never change."""
 
-from __future__ import annotations
-
 import resource
 from collections.abc import Callable, Iterable
 from errno import EPERM, ESRCH

@@ -5,8 +5,6 @@ While the main thread drives a world, each handler is therefore wrapped to run o
 ends the host that it interrupted, the run raises it and reports no crash.
 """
 
-from __future__ import annotations
-
 import _signal  # type: ignore[import-not-found]  # `signal` converts to enums, which is ten times slower
 import signal
 import sys

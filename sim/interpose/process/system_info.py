@@ -4,8 +4,6 @@ Some start a helper program: `platform.platform` runs `uname`, and servers print
 and caches the result, so only the first run would have those disk operations.  The answers are the same in every run.
 """
 
-from __future__ import annotations
-
 import ctypes.util
 import importlib.metadata
 import linecache

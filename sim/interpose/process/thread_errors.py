@@ -1,7 +1,5 @@
 """Let a tolerated exception end only its thread, as CPython does with every exception."""
 
-from __future__ import annotations
-
 import json
 import sys
 import threading

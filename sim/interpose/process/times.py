@@ -7,8 +7,6 @@ patched permanently.  Callers outside hosts still get the real time.
 `today` calls `time.time` and needs no patch, except for `date.today` itself.
 """
 
-from __future__ import annotations
-
 import gc
 import logging
 import os

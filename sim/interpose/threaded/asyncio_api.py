@@ -4,8 +4,6 @@ asyncio keeps them in sets, and `asyncio.run` cancels tasks in set order.  The C
 hash by age.  Tasks are also numbered per incarnation.  The order of ready callbacks is never shuffled, because asyncio promises it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from contextvars import copy_context

@@ -1,7 +1,5 @@
 """Stall an asyncio loop between its poll and its callbacks.  `engines/delays.py` makes the decisions."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from builtins import id  # noqa: A004  # the replacement for hosts returns other numbers

@@ -5,8 +5,6 @@ behaves like a job: it takes two iterations of the loop, can be cancelled, and h
 because of a fault, goes to the executor.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import sys

@@ -7,8 +7,6 @@ That leaves out background work and everything behind `asyncio.shield`.
 The tasks that run in an iteration of the loop are looked at after that iteration.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections.abc import Callable

@@ -5,8 +5,6 @@ stock method instead, and the run stays the same.  That happens in debug mode, f
 housekeeping.  Callbacks, their errors and transports always use asyncio's code.
 """
 
-from __future__ import annotations
-
 import asyncio
 import selectors
 import sys

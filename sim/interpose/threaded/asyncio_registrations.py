@@ -4,8 +4,6 @@ A connection does that eight times.  The usual descriptor has either a reader or
 All other cases go to the stock methods, as in `asyncio_iterations.py`.
 """
 
-from __future__ import annotations
-
 import asyncio
 from asyncio import events
 from asyncio.selector_events import BaseSelectorEventLoop

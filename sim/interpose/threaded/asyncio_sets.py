@@ -4,8 +4,6 @@ The tasks and futures that a loop creates already hash by age (see `asyncio_api.
 `asyncio.Future` itself cannot, so asyncio gets sets that keep the order of insertion.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection, Iterable, Iterator
 from typing import Any

@@ -8,8 +8,6 @@ assertion, or if a live host has dropped its job's future, or has ignored its ta
 counted.
 """
 
-from __future__ import annotations
-
 import asyncio
 import concurrent.futures
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """An `epoll` for simulated threads that looks only at sockets which have changed, so idle connections cost nothing."""
 
-from __future__ import annotations
-
 from functools import partial
 from select import POLLIN
 from typing import Any

@@ -3,8 +3,6 @@
 A job waits in its own worker thread, so a pool with one worker still runs its jobs in order.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections.abc import Callable

@@ -4,8 +4,6 @@
 earlier start, and silence itself.  Here a logger counts as existing only if the incarnation has asked for it.
 """
 
-from __future__ import annotations
-
 import logging
 import logging.config
 from copy import copy

@@ -1,7 +1,5 @@
 """The kernel's ids of a host's threads, on every engine.  As on Linux, the main thread's id is the process id."""
 
-from __future__ import annotations
-
 import _thread
 import threading
 from typing import TYPE_CHECKING, Any

@@ -4,8 +4,6 @@ These patches are installed after `activation/patching.py`, and only in a world 
 Each replacement calls the function that it replaced unless the caller is a simulated thread.
 """
 
-from __future__ import annotations
-
 import asyncio
 import concurrent.futures
 import select

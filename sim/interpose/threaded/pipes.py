@@ -3,8 +3,6 @@
 Both ends are in one process, so the data cause no event, pass no injection point and take no time.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import stat

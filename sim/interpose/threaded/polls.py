@@ -1,7 +1,5 @@
 """Count the calls with which a thread checks on another one without waiting, so that a loop around them lets the other thread run."""
 
-from __future__ import annotations
-
 import concurrent.futures
 import queue
 import threading

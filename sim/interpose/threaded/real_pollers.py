@@ -4,8 +4,6 @@ A module that is imported outside the simulation may create an event loop.  That
 in the kernel, where the watchdog cannot interrupt it.  An exception is not enough, because event loops catch and log those.
 """
 
-from __future__ import annotations
-
 import select
 import sys
 import traceback

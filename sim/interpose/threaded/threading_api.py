@@ -1,7 +1,5 @@
 """`threading.Thread`, thread identities and executors for simulated threads."""
 
-from __future__ import annotations
-
 import _thread
 import os
 import sys

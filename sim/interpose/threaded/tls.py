@@ -1,7 +1,5 @@
 """`SSLContext.wrap_socket` over a simulated socket.  `ssl.SSLSocket` gives its descriptor to OpenSSL, so this class uses memory buffers."""
 
-from __future__ import annotations
-
 import errno
 import ssl
 from collections.abc import Callable

@@ -4,8 +4,6 @@ Only the world can drive a trio loop, so the thread stops and the machine switch
 machine switches back, and `trio.run` returns.  No other thread could run meanwhile, so there must be none.
 """
 
-from __future__ import annotations
-
 import contextvars
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, NoReturn

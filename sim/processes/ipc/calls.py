@@ -1,7 +1,5 @@
 """Decode the calls of `library/ipc.c`, and pass each to its semaphore set or message queue."""
 
-from __future__ import annotations
-
 import os
 import struct
 from collections.abc import Callable, Sequence

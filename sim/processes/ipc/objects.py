@@ -3,8 +3,6 @@
 A method for a system call returns a result or a negative errno.
 """
 
-from __future__ import annotations
-
 import struct
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence

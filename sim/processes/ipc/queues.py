@@ -1,7 +1,5 @@
 """Message queues, as in msgop(2) and msgctl(2)."""
 
-from __future__ import annotations
-
 import struct
 from errno import E2BIG, EACCES, EAGAIN, EINVAL, ENOMSG, ENOSYS, EPERM
 

@@ -1,7 +1,5 @@
 """Semaphore sets, as in semop(2) and semctl(2)."""
 
-from __future__ import annotations
-
 import os
 import struct
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """The campaign loop finds planted bugs, and the shrinker makes them small."""
 
-from __future__ import annotations
-
 import gc
 from array import array
 from functools import cache

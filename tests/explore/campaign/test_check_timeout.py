@@ -1,7 +1,5 @@
 """A slow check reports its progress, and ends at its time limit."""
 
-from __future__ import annotations
-
 import signal
 from itertools import pairwise
 from typing import ClassVar

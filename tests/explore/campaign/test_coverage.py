@@ -1,7 +1,5 @@
 """Counting the new situations that a campaign reaches."""
 
-from __future__ import annotations
-
 import pytest
 from explore_scenarios import OneServer
 

@@ -1,7 +1,5 @@
 """Give each test its own folder, and disable the watchdog, whose thread would prevent forking."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from pathlib import Path

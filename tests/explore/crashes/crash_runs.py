@@ -1,7 +1,5 @@
 """The subjects of the crash tests: the guide's store with and without bugs, and the guide's plain script."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from pathlib import Path

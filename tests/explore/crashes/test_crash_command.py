@@ -1,7 +1,5 @@
 """`killpoint crashes`: its table, its exit codes, and `--resume`."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

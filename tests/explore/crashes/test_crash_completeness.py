@@ -1,7 +1,5 @@
 """A sweep tries every disk state, keeps its runs apart, and never passes if a planned crash did not happen."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys

@@ -1,7 +1,5 @@
 """Plain scripts work in `explore` and `determinism`, and `check_crashes` runs a sweep from a test."""
 
-from __future__ import annotations
-
 import json
 import re
 import runpy

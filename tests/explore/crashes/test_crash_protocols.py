@@ -1,7 +1,5 @@
 """Each script of docs/protocols has the results that the table in docs/how-to/update-files-safely.md gives."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A sweep reports each reason once, and tries only the kinds of crash that were asked for."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Crash sweeps of plain scripts: printed lines count as acknowledgements, and only files survive a crash."""
 
-from __future__ import annotations
-
 import pytest
 from crash_runs import JOURNAL, Written, failed, surveyed
 

@@ -1,7 +1,5 @@
 """A sweep finds the bugs planted in the guide's store, and its forked runs equal replays from the start."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import pairwise
 from pathlib import Path

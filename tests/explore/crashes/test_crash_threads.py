@@ -1,7 +1,5 @@
 """Crash sweeps of scripts and scenarios that use threads and asyncio."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Plant each kind of bug on each runtime, and search for it with the default nemesis through pytest and through `killpoint explore`."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import NamedTuple

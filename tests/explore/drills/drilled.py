@@ -1,7 +1,5 @@
 """Small systems for drills: a primary that fails over, and one that does not."""
 
-from __future__ import annotations
-
 import trio
 
 from killpoint import Client, Drill, Host, Scenario, ends, faults, observes, operation, planted, unique

@@ -1,7 +1,5 @@
 """CivicTrust's drills as classes: their results have the promised fields, and each check catches the bug that it is for."""
 
-from __future__ import annotations
-
 import json
 import shlex
 

@@ -1,7 +1,5 @@
 """A schedule may ask for another number of hosts and clients than its scenario has, and then runs on them everywhere."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

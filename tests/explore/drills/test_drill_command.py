@@ -1,7 +1,5 @@
 """Test the output, the files and the exit codes of `killpoint drill`, in the simulator and in a real run."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """The manual's examples of drills work as it describes."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

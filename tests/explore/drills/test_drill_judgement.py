@@ -1,7 +1,5 @@
 """Each check of a drill fails on a run that violates it, and reports what happened instead."""
 
-from __future__ import annotations
-
 from functools import cache
 
 import pytest

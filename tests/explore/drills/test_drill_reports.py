@@ -1,7 +1,5 @@
 """The HTML, Markdown and journal forms of a report agree, escape user text, and need no other files."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from datetime import UTC, datetime, timedelta

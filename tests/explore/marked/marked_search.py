@@ -1,7 +1,5 @@
 """Explore a function as the marker does, without pytest's reports."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The search pauses a leader in the middle of its work until another host takes over."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import ClassVar
 

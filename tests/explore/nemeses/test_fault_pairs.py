@@ -1,7 +1,5 @@
 """The `fault-pairs` nemesis injects related faults and then calls that observe them, on the system's own time scale."""
 
-from __future__ import annotations
-
 from collections import Counter
 from itertools import pairwise
 from random import Random

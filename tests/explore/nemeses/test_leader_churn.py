@@ -1,7 +1,5 @@
 """The `leader-churn` nemesis deposes leaders repeatedly, and crashes other hosts during the elections."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """In some schedules the disk of one host is slow all the time."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

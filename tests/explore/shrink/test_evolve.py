@@ -1,7 +1,5 @@
 """Test the candidates of the shrinker's evolutionary search, and failures that no deletion makes smaller."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """Resampled schedules are small and valid, and never repeat a unique argument."""
 
-from __future__ import annotations
-
 from functools import cache
 from typing import ClassVar
 

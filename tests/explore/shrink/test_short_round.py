@@ -1,7 +1,5 @@
 """Scenarios with expensive runs, and those without actions, are shrunk in a few dozen runs."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from itertools import islice

@@ -1,7 +1,5 @@
 """A candidate may violate another property before it reaches the original failure."""
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 import pytest

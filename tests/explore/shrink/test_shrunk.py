@@ -1,7 +1,5 @@
 """Shrunk schedules have few actions, explicit faults instead of noise, and cannot be shrunk further."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 from pathlib import Path
 from typing import ClassVar

@@ -1,7 +1,5 @@
 """Simplified schedules are valid and deterministic."""
 
-from __future__ import annotations
-
 import pytest
 
 from killpoint.explore.generate import generate

@@ -1,7 +1,5 @@
 """The index returned to a client is compared with the index that the nodes accepted."""
 
-from __future__ import annotations
-
 from killpoint import Call, Schedule
 from killpoint.model.civictrust.node import CivicTrustNode
 from killpoint.model.civictrust.scenario import CivicTrust

@@ -1,7 +1,5 @@
 """Nodes detect damaged files and recover without losing an issued document."""
 
-from __future__ import annotations
-
 import pytest
 
 from killpoint import Boundary, Call, Inject, Schedule

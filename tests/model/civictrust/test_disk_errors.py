@@ -1,7 +1,5 @@
 """A node with a full or failing disk reports it, stops serving and resumes when the disk works again."""
 
-from __future__ import annotations
-
 import errno
 
 import pytest

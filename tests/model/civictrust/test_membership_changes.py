@@ -1,7 +1,5 @@
 """Nodes join and leave while clients keep working."""
 
-from __future__ import annotations
-
 import pytest
 
 from killpoint import Call, Inject, Schedule

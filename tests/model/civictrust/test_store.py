@@ -1,7 +1,5 @@
 """The content store packs concurrent documents into one file.  Each can still be read, checked, removed and quarantined separately."""
 
-from __future__ import annotations
-
 import pytest
 import trio
 

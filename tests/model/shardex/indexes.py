@@ -1,7 +1,5 @@
 """Small indexes for tests, and their expected search results."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Invalid input raises a one-sentence error and changes nothing."""
 
-from __future__ import annotations
-
 import errno
 import os
 

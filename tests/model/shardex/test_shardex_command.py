@@ -1,7 +1,5 @@
 """The command `shardex`, from files to answers."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

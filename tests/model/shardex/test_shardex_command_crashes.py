@@ -1,7 +1,5 @@
 """Crash sweeps of the `shardex` commands.  `swept_commands.py` states the promises."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Each place at which Shardex writes names the cause of a failure, ends with a true exit code, and gives the space back."""
 
-from __future__ import annotations
-
 import errno
 from contextlib import ExitStack
 

@@ -1,7 +1,5 @@
 """The log and the memory stay bounded under every kind of change."""
 
-from __future__ import annotations
-
 import errno
 import tracemalloc
 

@@ -1,7 +1,5 @@
 """Vector files in common formats are read correctly, or rejected with a location and a reason."""
 
-from __future__ import annotations
-
 import bz2
 import gzip
 import io

@@ -1,7 +1,5 @@
 """Search results during writes, after reopening, and from another process."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import numpy as np

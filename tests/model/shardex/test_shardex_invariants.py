@@ -1,7 +1,5 @@
 """The index under randomly generated crashes."""
 
-from __future__ import annotations
-
 import pytest
 from effort import effort
 

@@ -1,7 +1,5 @@
 """No command reports success on an index whose log has lost acknowledged transactions."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Large inputs are read and placed in portions: with little memory, and with the same result."""
 
-from __future__ import annotations
-
 import json
 import tracemalloc
 

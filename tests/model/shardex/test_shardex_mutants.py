@@ -1,7 +1,5 @@
 """Every planted bug has a schedule that exposes it, and the index without the bug survives that schedule."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Recovery after crashes, after damage to each file, and by two processes at once."""
 
-from __future__ import annotations
-
 import errno
 import os
 import shutil

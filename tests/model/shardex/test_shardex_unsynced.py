@@ -1,7 +1,5 @@
 """A power loss may undo unsynced transactions, but never makes the index look damaged."""
 
-from __future__ import annotations
-
 import errno
 import os
 import shutil

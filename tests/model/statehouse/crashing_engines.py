@@ -1,7 +1,5 @@
 """A Statehouse engine on a simulated host, crashed at each disk operation in turn."""
 
-from __future__ import annotations
-
 import msgspec
 import trio
 

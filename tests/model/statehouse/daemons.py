@@ -1,7 +1,5 @@
 """Start and stop daemon processes on loopback, for tests."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """A daemon in a simulated host, for deterministic tests without ports or waiting."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The `Apply` request accepts exactly the values that the public messages can hold."""
 
-from __future__ import annotations
-
 import json
 from contextlib import suppress
 from typing import Any

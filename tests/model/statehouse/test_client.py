@@ -1,7 +1,5 @@
 """The trio client in simulated hosts, with broken connections, lost responses and a killed daemon."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

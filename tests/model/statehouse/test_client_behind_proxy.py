@@ -1,7 +1,5 @@
 """Only the daemon's own answer promises that nothing was applied, and a pause ends no transaction."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from functools import partial
 

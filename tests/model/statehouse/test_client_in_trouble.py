@@ -1,7 +1,5 @@
 """Under random kills, power losses, partitions and packet loss, each transaction's outcome matches the one reported to its client."""
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from functools import partial
 from itertools import count

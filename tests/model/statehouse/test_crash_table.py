@@ -1,7 +1,5 @@
 """The state that survives each kind of crash in each phase of a transaction."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

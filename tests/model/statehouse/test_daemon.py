@@ -1,7 +1,5 @@
 """Starting, stopping and restarting `statehoused`, and its startup errors."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

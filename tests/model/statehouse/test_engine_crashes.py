@@ -1,7 +1,5 @@
 """Power losses and kills at every disk operation, for the engine and for buggy variants of it."""
 
-from __future__ import annotations
-
 import pytest
 from crashing_engines import Violation, crash_everywhere, with_settings
 from msgspec.structs import replace

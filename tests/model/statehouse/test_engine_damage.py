@@ -1,7 +1,5 @@
 """A damaged file gives a one-sentence error or a reported repair, and never a wrong answer."""
 
-from __future__ import annotations
-
 import os
 from itertools import islice
 from pathlib import Path

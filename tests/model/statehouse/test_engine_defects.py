@@ -1,7 +1,5 @@
 """After a bug in a shared task, no commit waits forever, and the daemon exits with the exception."""
 
-from __future__ import annotations
-
 import pytest
 import trio
 from crashing_engines import LEFT, commit, with_settings

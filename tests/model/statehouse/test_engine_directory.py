@@ -1,7 +1,5 @@
 """The data directory on a real disk: locking, allowed content, and startup messages."""
 
-from __future__ import annotations
-
 import errno
 import os
 import re

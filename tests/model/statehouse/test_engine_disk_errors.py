@@ -1,7 +1,5 @@
 """On a full or failing disk, commits report the error and are not applied, and reads still work."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 import pytest

@@ -1,7 +1,5 @@
 """Memory follows the current state, and not the number of versions: in service, in recovery and in reads of the history."""
 
-from __future__ import annotations
-
 import errno
 import random
 import tracemalloc

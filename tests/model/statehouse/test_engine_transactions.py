@@ -1,7 +1,5 @@
 """The engine's transaction semantics, on a simulated host without a disk."""
 
-from __future__ import annotations
-
 import math
 
 import pytest

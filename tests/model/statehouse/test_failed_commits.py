@@ -1,7 +1,5 @@
 """Failed commits show in the log and in the health service until the disk works again."""
 
-from __future__ import annotations
-
 import errno
 import os
 import resource

@@ -1,7 +1,5 @@
 """A retry that comes after the daemon has forgotten the commit is never reported as not applied."""
 
-from __future__ import annotations
-
 import pytest
 import trio
 from crashing_engines import LEFT, commit

@@ -1,7 +1,5 @@
 """With STATEHOUSE_FSYNC_ON_COMMIT=0, a power loss may lose the last commits, but the daemon still starts."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

@@ -1,7 +1,5 @@
 """The descriptors in use agree with the shipped `.proto`, with the public client and with grpcio's standard services."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

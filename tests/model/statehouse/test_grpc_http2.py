@@ -1,7 +1,5 @@
 """The HTTP/2 implementation against the h2 library, as client and as server, and against invalid input."""
 
-from __future__ import annotations
-
 import pytest
 
 pytest.importorskip("h2")

@@ -1,7 +1,5 @@
 """Compare the messages with the protobuf library, using the public project's descriptors."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A real daemon with grpcio's clients: large and concurrent replays, metadata, health and reflection."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """Only `statehoused --init` creates a store, so that a lost directory is never served as an empty one."""
 
-from __future__ import annotations
-
 import shutil
 import time
 from itertools import count

@@ -1,7 +1,5 @@
 """Oversized requests are rejected, and slow ones do not block other clients."""
 
-from __future__ import annotations
-
 import pytest
 import trio
 from simulated import client, world

@@ -1,7 +1,5 @@
 """A backup of a running daemon has every commit that was acknowledged before it, also while retention trims."""
 
-from __future__ import annotations
-
 import pytest
 import trio
 from daemons import Daemon, daemon

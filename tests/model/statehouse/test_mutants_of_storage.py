@@ -3,8 +3,6 @@
 These are the shortest known triggers.  benchmarks/search/work.py shows that exploration finds the bugs unaided.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 from typing import NamedTuple

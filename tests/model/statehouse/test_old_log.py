@@ -1,7 +1,5 @@
 """A directory with the old single-file log, `events.wal`, opens without loss and is converted to segments."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Without Linux-specific functions, `statehoused` and `shardex` either work or print a one-sentence error."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

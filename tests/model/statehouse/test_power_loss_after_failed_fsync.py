@@ -1,7 +1,5 @@
 """State that was recovered after a failed fsync and a kill survives a later power loss."""
 
-from __future__ import annotations
-
 import pytest
 
 from killpoint import Boundary, Call, Inject, Schedule

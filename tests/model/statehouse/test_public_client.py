@@ -1,7 +1,5 @@
 """The unmodified public client works with a daemon in its own process."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Retention bounds the history, names what it has removed, and loses nothing else in a crash."""
 
-from __future__ import annotations
-
 import random
 from contextlib import asynccontextmanager
 

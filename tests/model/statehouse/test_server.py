@@ -1,7 +1,5 @@
 """Slow, misbehaving and vanished clients do not affect the server's other clients."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from functools import partial
 

@@ -1,7 +1,5 @@
 """A start reads a snapshot in parts, and removes the files that a kill has left unfinished."""
 
-from __future__ import annotations
-
 import random
 import tracemalloc
 from io import BytesIO

@@ -1,7 +1,5 @@
 """Statehouse names the cause of each failed write, and gives the space back.  `test_engine_disk_errors.py` has commits and starts."""
 
-from __future__ import annotations
-
 import errno
 
 import pytest

@@ -1,7 +1,5 @@
 """The supervisor in a simulated host, where it supervises the daemon's own program."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from itertools import count
 

@@ -1,7 +1,5 @@
 """For a commit with an unknown outcome, the daemon gives no answer that a restart could contradict."""
 
-from __future__ import annotations
-
 import pytest
 import trio
 from crashing_engines import LEFT, RIGHT, commit

@@ -1,7 +1,5 @@
 """The transparency log stays append-only when it is killed at any point, and each of its rules is needed for that."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from hashlib import sha256
 

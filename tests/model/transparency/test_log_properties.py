@@ -1,7 +1,5 @@
 """The properties detect each way of rewriting the log, and name the host and the events."""
 
-from __future__ import annotations
-
 import pytest
 
 from killpoint.model.transparency.invariants import AppendOnly, OneLeafPerDigest

@@ -1,7 +1,5 @@
 """The tree's hashes match the published ones of Certificate Transparency, and its proofs match the definition."""
 
-from __future__ import annotations
-
 from hashlib import sha256
 
 import pytest

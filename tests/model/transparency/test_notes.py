@@ -1,7 +1,5 @@
 """Signed notes, checkpoints and receipts follow their specifications.  Malformed ones give a one-sentence error."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 from hashlib import sha256
 

@@ -3,8 +3,6 @@
 Each record names the incarnation that wrote it.  That exposes an unsynced record that reappears after the records that replaced it.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from pathlib import Path
 

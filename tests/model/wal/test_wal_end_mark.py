@@ -1,7 +1,5 @@
 """An end mark exposes a missing newest segment, and never makes a sound log look damaged."""
 
-from __future__ import annotations
-
 import errno
 import os
 from zlib import crc32

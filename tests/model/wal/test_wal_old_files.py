@@ -1,7 +1,5 @@
 """Logs that earlier versions wrote."""
 
-from __future__ import annotations
-
 import pytest
 import trio
 from test_wal_file import Disk

@@ -1,7 +1,5 @@
 """Files that are replaced whole, and names that must survive a power loss."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

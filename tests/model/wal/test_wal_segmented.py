@@ -1,7 +1,5 @@
 """The interface of the segmented log."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

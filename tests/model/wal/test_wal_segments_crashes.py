@@ -1,7 +1,5 @@
 """A segmented log keeps its guarantees after a crash at any disk operation, even during recovery.  Buggy logs do not."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import ClassVar
 

@@ -1,7 +1,5 @@
 """A segmented log that is truncated or corrupted anywhere recovers its readable records and reports the rest."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

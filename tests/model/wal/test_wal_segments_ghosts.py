@@ -1,7 +1,5 @@
 """Records that were never durable do not reappear, wherever their remains are."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

@@ -1,7 +1,5 @@
 """The evidence names a failed operation that would explain the violation if it had taken effect."""
 
-from __future__ import annotations
-
 from histories import operation
 
 from killpoint.properties import CasRegister, Counter, Linearizable, Outcome, Register, Status

@@ -1,7 +1,5 @@
 """The conflicts from specialized checkers are small, or at least quick to refute, however long the history is."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

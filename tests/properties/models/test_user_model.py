@@ -1,7 +1,5 @@
 """A user's specification that raises, has unhashable states or is impure gives an error with its source line, never a verdict."""
 
-from __future__ import annotations
-
 import gc
 import random
 import sys

@@ -1,7 +1,5 @@
 """`lines_of` finds the line of an operation in every format, and reports nothing if it is unsure."""
 
-from __future__ import annotations
-
 import gzip
 import io
 import json

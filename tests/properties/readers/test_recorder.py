@@ -1,7 +1,5 @@
 """`Recorder` turns client calls into a history that can be checked."""
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from dataclasses import dataclass, make_dataclass

@@ -1,7 +1,5 @@
 """Run the same code in a simulated host and on the real kernel, and collect the programs to compare."""
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import os

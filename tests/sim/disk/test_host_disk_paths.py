@@ -1,8 +1,6 @@
 """The simulated and the real `host.disk` treat every spelling of a path as `os` does."""
 
 # ruff: noqa: PTH104, PTH112, PTH113, PTH208  # pathlib would normalize the spellings
-from __future__ import annotations
-
 import os
 import re
 from contextlib import closing, suppress

@@ -1,7 +1,5 @@
 """The enumeration of disk states agrees with trying every `keep` on a copy of the disk."""
 
-from __future__ import annotations
-
 import pickle
 from itertools import combinations
 from random import Random

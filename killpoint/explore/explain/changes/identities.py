@@ -1,7 +1,5 @@
 """Number the objects of each class in the order of their creation, without keeping them alive."""
 
-from __future__ import annotations
-
 import weakref
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from collections import Counter

@@ -1,7 +1,5 @@
 """Find the variable that a path names in a frame.  No property, `__getattr__` or other code of the program runs."""
 
-from __future__ import annotations
-
 import sys
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from contextlib import suppress

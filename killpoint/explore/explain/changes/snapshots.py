@@ -1,7 +1,5 @@
 """Copy the program's values into immutable data without calling their methods, and describe how two copies differ."""
 
-from __future__ import annotations
-
 import math
 import sys
 from builtins import id  # noqa: A004  # the replacement for hosts is slower

@@ -1,7 +1,5 @@
 """Read the standard library's values.  Methods that a program's subclass overrides are never called."""
 
-from __future__ import annotations
-
 from array import array
 from decimal import Decimal
 from io import BytesIO, StringIO

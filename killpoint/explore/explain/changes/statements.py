@@ -1,7 +1,5 @@
 """Find the variables that each statement of a source file may change, and the conditions that it tests."""
 
-from __future__ import annotations
-
 import ast
 import warnings
 from collections.abc import Iterator

@@ -4,8 +4,6 @@ The numbers do not depend on the listener.  A coroutine or generator is one call
 or a value of the program, because that would delay finalizers.
 """
 
-from __future__ import annotations
-
 import inspect
 import linecache
 import sys

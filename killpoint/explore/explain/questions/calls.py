@@ -1,7 +1,5 @@
 """Answer `calls`: the tree of calls, opened level by level while it fits."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Answer `errors`: the first exception of each kind, with the `except` clauses that it reached."""
 
-from __future__ import annotations
-
 import sys
 
 from ....report.answers.rows import Answer, ErrorRow

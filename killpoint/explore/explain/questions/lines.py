@@ -1,7 +1,5 @@
 """Answer `lines`: the source of a call, with the values after each statement.  A loop is shown once, with its first and last values."""
 
-from __future__ import annotations
-
 import linecache
 from collections.abc import Iterator
 from dataclasses import dataclass, field

@@ -5,8 +5,6 @@ and returns that record in the answer.  It masks a value before it cuts it.  Its
 a period, and compares the replay with the original run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from difflib import get_close_matches

@@ -1,7 +1,5 @@
 """The shared part of the questions about a function or a call."""
 
-from __future__ import annotations
-
 import sys
 from types import FrameType, TracebackType
 

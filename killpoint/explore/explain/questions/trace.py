@@ -1,7 +1,5 @@
 """Answer `trace`: what the hosts did for the calls of the evidence, or for the calls that the user names."""
 
-from __future__ import annotations
-
 import sys
 
 from ....properties.history import Operation

@@ -1,7 +1,5 @@
 """Answer `traffic`: the messages and bytes between two hosts, or of one.  No function is traced, so it works for any program."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from ....report.answers.rows import Answer, TrafficRow

@@ -1,7 +1,5 @@
 """Keep the latest copy of each variable that `writes` asks about, and read it again from any statement."""
 
-from __future__ import annotations
-
 import inspect
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from collections.abc import Callable

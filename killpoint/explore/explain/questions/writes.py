@@ -4,8 +4,6 @@ A variable is followed from its first mention.  It is compared around each state
 inside it.  A difference at any other moment gets a row without a statement.
 """
 
-from __future__ import annotations
-
 import linecache
 import sys
 from builtins import id  # noqa: A004  # the replacement for hosts is slower

@@ -1,7 +1,5 @@
 """Identify and name the threads and tasks of a run, without calling the program's code or keeping its tasks alive."""
 
-from __future__ import annotations
-
 import asyncio
 from types import CoroutineType, FrameType
 

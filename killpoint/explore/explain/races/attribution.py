@@ -1,7 +1,5 @@
 """Find the task or thread that a delay or cancellation has affected.  Such a decision is made in an event loop, outside every task."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ....sim.base.frames import is_installed

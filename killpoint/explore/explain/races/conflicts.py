@@ -1,7 +1,5 @@
 """Find the variables that an actor shares with the actors that ran while it was held back."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterable, Iterator

@@ -1,7 +1,5 @@
 """Choose the few line visits of a timeline that show a race, and turn them into an `Interleaving`."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Decide which files are observed, and name them for a report."""
 
-from __future__ import annotations
-
 from ....sim.base.frames import is_installed, is_module, is_program
 from ....sim.base.origins import cache_per_project, find_origin
 from ....sim.threaded import name_own_file

@@ -1,7 +1,5 @@
 """Call a listener before each instruction of the observed files, beside the line events that preempt threads."""
 
-from __future__ import annotations
-
 import sys
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from collections.abc import Callable, Iterator

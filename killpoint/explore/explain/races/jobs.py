@@ -1,7 +1,5 @@
 """Follow a job from the task or thread that submits it to the worker thread that runs it."""
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from types import FrameType
 

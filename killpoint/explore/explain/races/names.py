@@ -1,7 +1,5 @@
 """Name a variable as the source code that writes it does."""
 
-from __future__ import annotations
-
 import ast
 import linecache
 from types import CodeType

@@ -1,7 +1,5 @@
 """Record the lines that each thread and task executes during a replay, and the decisions of the schedule that disturb their order."""
 
-from __future__ import annotations
-
 import asyncio
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from collections.abc import Callable, Collection, Mapping

@@ -1,7 +1,5 @@
 """Find the occurrence of a repeated preemption that a failure needs, by ending the fault after fewer and fewer hits."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Callable, Iterable
 from functools import partial

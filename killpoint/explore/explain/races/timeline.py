@@ -1,7 +1,5 @@
 """The recorded line visits of one process, and the disturbances between them.  Nothing here refers to an object of the program."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from types import CodeType
 from typing import NamedTuple

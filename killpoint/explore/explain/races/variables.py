@@ -5,8 +5,6 @@ written in Python is not a variable, but the instructions inside it access some.
 module tests types with `type` and `issubclass`, and never with `isinstance`, which reads `__class__`.
 """
 
-from __future__ import annotations
-
 import gc
 from _thread import _local
 from builtins import id  # noqa: A004  # the replacement for hosts is slower

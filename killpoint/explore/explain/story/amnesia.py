@@ -5,8 +5,6 @@ if it first changes the content of an answer.  A hint that only sends a request 
 Nor does a string that the recovery has read and tested: the program has then chosen not to keep it.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Make the runs that a story needs, within limits that count events and not seconds."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from math import inf
 

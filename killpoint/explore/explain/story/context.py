@@ -1,7 +1,5 @@
 """Hold the failing run of a story, and the facts about it that several modules need."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Find the steps that the trace alone shows: incidents, connections, observations, scheduling points and messages."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from math import inf
 

@@ -1,7 +1,5 @@
 """Choose and describe the recorded effects that a row may show: changes of variables, decisions and disk operations."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

@@ -3,8 +3,6 @@
 All values are from that turn of any loop.  Only those few statements copy their variables, so a long call costs no more than its tracing.
 """
 
-from __future__ import annotations
-
 import linecache
 from collections.abc import Callable
 from dataclasses import dataclass

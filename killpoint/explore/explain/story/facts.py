@@ -1,7 +1,5 @@
 """Record the table of a failing run, and also which lines of the subjects ran and where tasks were created."""
 
-from __future__ import annotations
-
 import sys
 from collections import Counter
 from collections.abc import Callable

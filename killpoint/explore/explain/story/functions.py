@@ -3,8 +3,6 @@
 The **driver** of a stack is its innermost package, if that is installed: it has touched the socket for another.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterable, Sequence
 from itertools import groupby

@@ -1,7 +1,5 @@
 """Name the locks that are never released: in servers, and as files.  The evidence of a hang names the locks within a process."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from pathlib import PurePosixPath
 

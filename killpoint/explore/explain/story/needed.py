@@ -5,8 +5,6 @@
 3. Each attempt of the wrong call.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import Counter
 from collections.abc import Hashable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Describe the changes of role, and find those by which two hosts lead the same term."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ....report.formatting import seconds, value_text

@@ -1,7 +1,5 @@
 """List the SQL statements and Redis commands of a failure, with the keys and values of the violation that they carry."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Describe the exceptions that a host has swallowed, and recognize those that say nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Container
 
 from ....report.failures.story import StoryRow

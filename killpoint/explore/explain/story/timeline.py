@@ -5,8 +5,6 @@ The steps of one reason are taken from both ends, because the first write and th
 of the long form follow, the rarest first.
 """
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_right
 from collections import Counter, defaultdict

@@ -1,7 +1,5 @@
 """Trace a failing run once, and select its places, exceptions and request trees from the table of its events."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple
 

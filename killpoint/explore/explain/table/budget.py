@@ -1,7 +1,5 @@
 """Limit the work of a recorder, and reserve some for the parts of a long run that explain its failure."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Container, Iterator
 from math import inf

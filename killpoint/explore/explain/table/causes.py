@@ -8,8 +8,6 @@
 The tracer reports the calls of a few functions of the simulator and the standard library.  Nothing is patched, so a search pays nothing.
 """
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import queue

@@ -1,7 +1,5 @@
 """Follow each exception from its origin to its end.  Exceptions with the same type, origin and end are one kind."""
 
-from __future__ import annotations
-
 import linecache
 import re
 import sys

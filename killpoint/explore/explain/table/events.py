@@ -1,7 +1,5 @@
 """The table of a traced replay, and the types of its events."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import KW_ONLY, dataclass, field
 from math import inf

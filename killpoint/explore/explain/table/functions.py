@@ -4,8 +4,6 @@
 transport or a server, only the outermost frame is kept.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from builtins import id  # noqa: A004  # the replacement for hosts is slower

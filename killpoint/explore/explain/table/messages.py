@@ -4,8 +4,6 @@ The reply to `host.request` names its request.  Any other message is an answer i
 task works, or if a server writes it to a connection with an unanswered request.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import defaultdict
 from operator import itemgetter

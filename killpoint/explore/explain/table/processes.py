@@ -3,8 +3,6 @@
 Frames, code and exception classes have stand-ins, and values arrive as text.  So both kinds of host share one selection and folding.
 """
 
-from __future__ import annotations
-
 import builtins
 import linecache
 from functools import cache, partial

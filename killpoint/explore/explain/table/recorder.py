@@ -1,7 +1,5 @@
 """Trace a replay, and fill the table of its events."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

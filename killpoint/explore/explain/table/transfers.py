@@ -3,8 +3,6 @@
 The segments that a connection sends at one instant form one transfer.  A retransmission only adds to its fates.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from math import inf
 

@@ -1,7 +1,5 @@
 """Copy and format the values of an answer, with the numbers of their objects."""
 
-from __future__ import annotations
-
 import math
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from collections.abc import Container

@@ -1,7 +1,5 @@
 """Record the changes and the decisions of the user's code, by comparing its variables around each statement."""
 
-from __future__ import annotations
-
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from collections import Counter
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Choose the request trees that concern a failure, in a fixed order."""
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_left
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """Format request trees."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import replace

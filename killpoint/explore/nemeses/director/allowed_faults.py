@@ -4,8 +4,6 @@ The director plans only with faults that an entry of the mix is seen to draw, su
 them to other hosts, and spoil the plan.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import lru_cache
 from random import Random

@@ -5,8 +5,6 @@ calls less well aimed.  A call can be **about** an earlier write, and then takes
 alike.  An `earlier` argument takes that write's result.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 

@@ -4,8 +4,6 @@ A hand-over lets the excluded hosts return and excludes others, usually the lead
 whose memory the system depends.  That host often restarts.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Choose the milestone at which an election or a write is interrupted, by a crash or by the next hand-over."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from random import Random
 

@@ -1,7 +1,5 @@
 """Add actions to a run in progress, in such a way that its schedule repeats it exactly."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable
 from math import inf

@@ -7,8 +7,6 @@ are counted per **stage**, such as an election or a write, and only for the host
 Cost: about three microseconds for each send, delivery and disk operation.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Hashable
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The entry points of the director: a nemesis for each style, and the rule of `ClusterMachine`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from math import inf
 

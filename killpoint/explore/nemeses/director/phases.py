@@ -9,8 +9,6 @@
 The next phase begins as soon as that is done, or at a drawn milestone of the election or of the last write.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 
 from ....sim.scenario import OperationSpec

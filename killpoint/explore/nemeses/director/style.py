@@ -1,7 +1,5 @@
 """The probabilities of one directed run.  Many bugs need one thing to happen often and another not at all, so each run draws its own."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import NamedTuple
 

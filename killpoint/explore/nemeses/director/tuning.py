@@ -10,8 +10,6 @@ change alters the directed schedules of every seed.
 | `..._UNITS` | a time in failovers, or a range of such times |
 """
 
-from __future__ import annotations
-
 from ....sim.noise import LATENCY
 
 # -- the run ----------------------------------------------------------------------------------------

@@ -1,7 +1,5 @@
 """The entry points of long runs: the nemesis, and the rule of `ClusterMachine`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import partial
 from math import inf

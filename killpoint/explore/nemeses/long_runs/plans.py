@@ -4,8 +4,6 @@ A threshold bug needs several choices to be right at once, and a search has only
 combinations.
 """
 
-from __future__ import annotations
-
 from enum import Enum, auto
 from random import Random
 from typing import NamedTuple

@@ -4,8 +4,6 @@ A search affords few long runs, and a threshold that is passed stays passed.  So
 round may take nearly the whole budget.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from itertools import cycle, islice
 

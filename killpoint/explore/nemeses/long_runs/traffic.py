@@ -3,8 +3,6 @@
 Short loads write and read a few **old keys**.  Bulk loads use other keys, so that they do not overwrite a lost write or a revived one.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Collection, Mapping, Sequence
 from itertools import cycle, filterfalse

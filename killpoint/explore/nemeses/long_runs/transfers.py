@@ -4,8 +4,6 @@ A transfer takes milliseconds, so a fault at a random time misses it.  Each new 
 as a handshake, a snapshot or the rest of a log.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 
 from ....sim.fault import vary_fault

@@ -4,8 +4,6 @@ The code that catches up is separate from the usual write path, and it runs for 
 never send that write again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from ....sim.fault import AT_ONCE, vary_fault

@@ -4,8 +4,6 @@
 their connections.  A loss or a partition does the same to TCP, which retransmits some time after the fault has ended.
 """
 
-from __future__ import annotations
-
 from ....sim.fault import Fault, vary_fault
 from ....sim.faults import Delay, Hold, Loss, Partition, Pause, Preemption, Reorder, SlowDisk
 from ....sim.noise import LATENCY

@@ -4,8 +4,6 @@ A cancellation or a timeout ends a call, but not the requests that it has sent. 
 request of a second write until its caller has given up.  It then writes the same key again, lets the request arrive, and reads.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from inspect import iscoroutinefunction

@@ -7,8 +7,6 @@ Only a lock that several calls take is listed.  A thread can really wait there, 
 A preemption comes before the whole line, so in a package that line must begin by entering the lock.  Any other line may rely on the GIL.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The entry points of the rehearsing nemeses, for a search and for `ClusterMachine`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from math import ceil, inf
 from typing import NamedTuple

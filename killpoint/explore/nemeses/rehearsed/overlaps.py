@@ -7,8 +7,6 @@ For a step of `locks.py`, the round makes one write and then reads.  Few such de
 A **dense** run holds nothing.  All clients call back to back under uneven latency, which reaches the orders that need several holds.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from random import Random

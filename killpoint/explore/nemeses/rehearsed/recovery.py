@@ -6,8 +6,6 @@ normal service and with other starts.  It then repeats one of these crashes, and
 If the recovery still completes, the round continues at its next site, so that one run can strike a database at each statement.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Sequence
 from typing import NamedTuple

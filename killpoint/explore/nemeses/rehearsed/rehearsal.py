@@ -1,7 +1,5 @@
 """Record the sites that hosts reach in a live run, and inject a fault at a chosen one."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence

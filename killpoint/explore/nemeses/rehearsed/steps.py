@@ -1,7 +1,5 @@
 """List the steps of each operation that can be held: its messages, single copies of them, and its syncs."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

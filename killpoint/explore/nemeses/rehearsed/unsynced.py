@@ -10,8 +10,6 @@ Two kinds of code run only after another fault, and a power loss must follow the
 disk error of the mix, and a run may begin with kills at the syncs of the first start.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 
 from ....sim.budget import affords

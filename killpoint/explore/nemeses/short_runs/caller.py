@@ -1,7 +1,5 @@
 """Make the calls of a short run, all on one key."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from random import Random
 

@@ -5,8 +5,6 @@ out in turn.  A host is cut off from everything, because silence takes longest t
 restarts, so that its return includes its recovery.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from random import Random

@@ -1,7 +1,5 @@
 """The entry point of short runs: play the next plan of the list."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from random import Random
 from weakref import WeakKeyDictionary

@@ -3,8 +3,6 @@
 Not every pair is possible.  The list is therefore a greedy cover of the pairs that occur in a sample of drawn plans.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable, Sequence
 from heapq import heapify, heappop, heappush
 from itertools import combinations, cycle, islice

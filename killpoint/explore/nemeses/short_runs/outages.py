@@ -1,7 +1,5 @@
 """List the kinds of outage that a scenario's mix allows for a host."""
 
-from __future__ import annotations
-
 from ....properties.history import THIEF
 from ....sim.fault import AT_ONCE, Fault, vary_fault
 from ....sim.faults import Kill, Partition, Pause, PowerLoss

@@ -1,7 +1,5 @@
 """Draw the choices of a short run.  They are independent, because fixed families find only the bugs that their author knows."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Hashable, Sequence
 from enum import StrEnum
 from random import Random

@@ -1,7 +1,5 @@
 """Play the steps of a plan."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 from math import inf

@@ -1,7 +1,5 @@
 """Find the sites that are new in a run, and count them as points."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Hashable
 

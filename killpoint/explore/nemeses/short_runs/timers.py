@@ -4,8 +4,6 @@ Most timeouts are cancelled within milliseconds, so a timer's length says little
 the time for which it has really been pending.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ....sim.world import World

@@ -1,7 +1,5 @@
 """Recognize a send in later calls, although its message changes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from types import FrameType
 from typing import NamedTuple

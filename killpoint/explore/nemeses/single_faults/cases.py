@@ -1,7 +1,5 @@
 """List the single faults that need no survey."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Hashable, Iterable, Sequence
 from enum import Enum, auto
 from itertools import accumulate, zip_longest

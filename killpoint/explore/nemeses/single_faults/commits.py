@@ -4,8 +4,6 @@ A crash there separates the commit from whatever should follow it, such as a mes
 orders the list.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 

@@ -4,8 +4,6 @@ A program does not mark its handshakes.  On TCP they are taken to be the connect
 they are the first messages of a link whose kinds never come again.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator
 from functools import partial

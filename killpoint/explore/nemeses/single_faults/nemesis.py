@@ -1,7 +1,5 @@
 """The entry point of single faults: run the next case of the list."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from contextlib import closing

@@ -3,8 +3,6 @@
 Random preemptions seldom find such a race, because a call must arrive in the few milliseconds for which the thread is awake.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ....sim.cpython.switch_points import find_point_after

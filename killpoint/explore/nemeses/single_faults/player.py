@@ -1,7 +1,5 @@
 """Make the calls before, during and after a single fault."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from itertools import cycle

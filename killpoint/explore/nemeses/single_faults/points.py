@@ -6,8 +6,6 @@ Hits that look alike are the same point only if they also agree in the call stac
 At each point, the crash sweep's `CrashChooser` lists the kill and the disk states.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Hashable
 from dataclasses import dataclass

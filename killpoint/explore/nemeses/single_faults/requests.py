@@ -1,7 +1,5 @@
 """List the cases that stall or reset one call in mid-request, or hit the calls of one operation repeatedly."""
 
-from __future__ import annotations
-
 from collections import Counter
 from inspect import iscoroutinefunction
 from random import Random

@@ -1,7 +1,5 @@
 """Collect the cases of a run without faults, and put them in the order of the list."""
 
-from __future__ import annotations
-
 from ....sim.schedule import Boundary
 from ...inspection.cost import is_replicated
 from ..rehearsed.rehearsal import Site

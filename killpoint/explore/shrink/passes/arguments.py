@@ -3,8 +3,6 @@
 It also moves each reference of `earlier` towards the latest result.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import combinations
 from typing import Any

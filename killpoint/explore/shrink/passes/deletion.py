@@ -1,7 +1,5 @@
 """Passes that delete actions.  Most apply delta debugging: Zeller and Hildebrandt's ddmin, with complements only."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 from msgspec.structs import replace

@@ -1,7 +1,5 @@
 """Passes that keep the number of actions, and simplify settings, faults, clients, numbers and times."""
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from ....sim.faults import Kill, PowerLoss

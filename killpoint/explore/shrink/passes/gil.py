@@ -3,8 +3,6 @@
 Only a run can show which places those are, because the answer depends on the path to a place and on the kind of function that was called.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from collections.abc import Iterator
 from functools import partial

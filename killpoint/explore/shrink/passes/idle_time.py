@@ -1,7 +1,5 @@
 """Cut long waits out of a schedule.  The later actions, ends of faults and noise decisions all move together."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 from math import floor
 

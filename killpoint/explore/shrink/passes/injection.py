@@ -4,8 +4,6 @@ A fault that must hit a very short window depends on all earlier timing.  Tying 
 deleted.  The opposite helps if other actions only exist to reach that point.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ....sim.faults import Kill, PowerLoss

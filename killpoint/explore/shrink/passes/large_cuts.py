@@ -3,8 +3,6 @@
 Delta debugging deletes adjacent actions, so it needs dozens of runs to separate the faults from the calls between them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container
 
 from ....sim.schedule import Action, Call, Inject, Schedule

@@ -4,8 +4,6 @@ Such a failure usually needs a count or a duration to pass a threshold, and depe
 classes of actions at once, and bisect the numbers.  Each success also makes all later runs cheaper.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from functools import partial
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """Passes that remove noise, or replace it with explicit faults, other timings or individual decisions."""
 
-from __future__ import annotations
-
 from itertools import chain, combinations, pairwise
 
 from msgspec.structs import replace

@@ -4,8 +4,6 @@ A delay is addressed by its process and visit, and both change when actions or n
 schedule, and look there for the point that has the same points before and after it.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from functools import partial

@@ -3,8 +3,6 @@
 Each takes the number of a batch.  Each batch has different candidates, so the table can put other passes between two batches.
 """
 
-from __future__ import annotations
-
 from ....sim.record import Record
 from ....sim.schedule import Call
 from ...generate import fault_mix

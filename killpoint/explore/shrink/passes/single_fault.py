@@ -4,8 +4,6 @@ A fault at a fixed time hits a short window only thanks to all earlier actions a
 candidates of this pass are short.  They halve the call's injection points again and again, so a wide window is found at once.
 """
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from collections.abc import Iterator, Sequence
 from itertools import chain, islice

@@ -1,7 +1,5 @@
 """The first passes for a schedule whose system stops working.  Each of its failing runs is costly."""
 
-from __future__ import annotations
-
 from ....sim.recovery import list_crashes
 from ....sim.schedule import Inject, Schedule, find_last_time
 from ..runner import CandidateRunner

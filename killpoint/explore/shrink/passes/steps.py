@@ -1,7 +1,5 @@
 """Passes for the steps of a state machine.  The actions that a rule has made go and move with its step."""
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from ....sim.schedule import drop_rule_actions

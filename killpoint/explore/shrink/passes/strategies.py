@@ -3,8 +3,6 @@
 A schedule has only the values, and not the choices behind them.  So Hypothesis first has to draw another value that fails.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from functools import partial
 from random import Random

@@ -6,8 +6,6 @@ Most runs of `ROUND` go into the random search.  `SHORT_ROUND` limits it, for sc
 While a schedule has loads or long outages, the passes of `long_runs.py` come first.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from enum import Flag, auto
 from functools import partial, update_wrapper

@@ -1,7 +1,5 @@
 """List the single faults and the held steps that fit the steps of a survey."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from itertools import chain

@@ -1,7 +1,5 @@
 """Decide the length and the budget of an aimed fault, and whether a finished run has tried it."""
 
-from __future__ import annotations
-
 from math import inf
 from random import Random
 from typing import NamedTuple

@@ -8,8 +8,6 @@ A rule may keep its ids in a store that outlives the run.  It then fails before 
 survey.  That says nothing about the system, so it is a doubt.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Generator, Iterator, Sequence
 from contextlib import nullcontext

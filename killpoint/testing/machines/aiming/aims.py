@@ -6,8 +6,6 @@ nearly all its steps to the rules that have written in a survey, because no surv
 A **checking run** reads after each write, because the next write can hide the damage of such a threshold.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Hashable, Sequence
 from enum import Enum, auto

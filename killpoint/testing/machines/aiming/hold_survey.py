@@ -1,7 +1,5 @@
 """List the messages, syncs and locks that can be held in the steps of a survey."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterator
 from dataclasses import dataclass
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """End the report of a machine as Hypothesis does: with a program to paste, the blob and the notes."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 

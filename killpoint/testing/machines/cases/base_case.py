@@ -1,7 +1,5 @@
 """The base of each machine's `TestCase`."""
 
-from __future__ import annotations
-
 import unittest
 from contextlib import closing
 from typing import ClassVar

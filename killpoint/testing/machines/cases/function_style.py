@@ -3,8 +3,6 @@
 A factory can be any function, so Hypothesis runs until it has created the first machine.  That machine then serves the first run.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from contextlib import closing, suppress

@@ -1,7 +1,5 @@
 """Refuse declarations on a state machine or its `TestCase` that take effect only elsewhere."""
 
-from __future__ import annotations
-
 from ....sim.fault import FaultMix
 from ....sim.scenario import Scenario, ScenarioError
 from ....sim.scenario.settings import list_misplaced

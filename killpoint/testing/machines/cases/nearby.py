@@ -1,7 +1,5 @@
 """Try the nearby timings of a fixed failure with all the jobs of a test."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from math import inf
 from pathlib import Path

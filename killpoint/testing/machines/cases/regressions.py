@@ -1,7 +1,5 @@
 """Replay the schedules that a test runs before it explores: the corpus, its saved failures, and the example database."""
 
-from __future__ import annotations
-
 import json
 import unittest
 from contextlib import suppress

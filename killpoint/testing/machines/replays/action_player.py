@@ -1,7 +1,5 @@
 """Check invariants against a file of 0.7.0 or earlier, which has the actions of a machine's run but not its steps."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import cached_property
 

@@ -1,7 +1,5 @@
 """Write a machine's run as a Python program, to paste into a test as with Hypothesis's own."""
 
-from __future__ import annotations
-
 import dataclasses
 import sys
 from collections import deque

@@ -1,7 +1,5 @@
 """Create the machines of one test, for Hypothesis and for replays."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress

@@ -3,8 +3,6 @@
 The standard rules have become the schedule's actions.  The user's rules run again, and repeat their own actions.
 """
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress

@@ -1,7 +1,5 @@
 """Distinguish the user's members of a machine from Killpoint's."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from inspect import isasyncgen, isasyncgenfunction, iscoroutine, iscoroutinefunction, unwrap
 from typing import Any

@@ -3,8 +3,6 @@
 The answers only choose the invariants that can run during recovery, or in the replay of a file without steps.  They excuse no failure.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from inspect import unwrap
 from types import FunctionType, MethodType, ModuleType

@@ -1,7 +1,5 @@
 """Give a machine that assigns `self.scenario` or `self.mutant` the test of a class with those attributes."""
 
-from __future__ import annotations
-
 from inspect import isfunction, unwrap
 
 from ....sim.cpython.names import list_names

@@ -1,7 +1,5 @@
 """Check a machine's invariants after each step of the recovery phase.  A failure there counts like any other."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from hypothesis.errors import HypothesisException

@@ -1,7 +1,5 @@
 """Convert between a value that a rule got from Hypothesis and its entry in a step."""
 
-from __future__ import annotations
-
 from ast import literal_eval
 from contextlib import suppress
 from typing import Any

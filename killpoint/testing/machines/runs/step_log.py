@@ -1,7 +1,5 @@
 """Record the calls of a user's rules, so that a schedule can repeat them by name and arguments."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any

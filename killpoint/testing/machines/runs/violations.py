@@ -1,7 +1,5 @@
 """Turn the exception of a rule or an invariant into a verdict."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from traceback import extract_tb
 

@@ -12,8 +12,6 @@ still depends only on the seed, n and the code.  Workers begin a run before the 
 the first three quarters of the earlier runs, and the others count with the mean work of their row.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from statistics import fmean
 from typing import NamedTuple

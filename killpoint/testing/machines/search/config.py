@@ -1,7 +1,5 @@
 """Combine pytest's options, a machine's attributes and Hypothesis's settings into the configuration of one test."""
 
-from __future__ import annotations
-
 import warnings
 from dataclasses import dataclass, replace
 from datetime import timedelta

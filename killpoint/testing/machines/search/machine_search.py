@@ -1,7 +1,5 @@
 """The part of a search that all machines share: their workers, their counts and their progress."""
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from typing import Any
 

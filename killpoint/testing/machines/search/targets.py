@@ -1,7 +1,5 @@
 """Steer a search by `hypothesis.target`: change a part of the best example so far."""
 
-from __future__ import annotations
-
 from random import Random
 
 from hypothesis.database import ExampleDatabase, choices_from_bytes, choices_to_bytes

@@ -1,7 +1,5 @@
 """The strategies through which `ClusterMachine` draws faults, noise and keys with the generator's own code."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 from math import inf

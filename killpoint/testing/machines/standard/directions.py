@@ -1,7 +1,5 @@
 """Store the direction of each guided step among Hypothesis's choices, so that they repeat an aimed run without its search."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 

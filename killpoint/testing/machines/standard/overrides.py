@@ -1,7 +1,5 @@
 """Find the standard rules of a `ClusterMachine` that the user has left alone, and the faults and calls that they cover."""
 
-from __future__ import annotations
-
 from inspect import isfunction
 
 from ....explore.nemeses.base import Nemesis

@@ -1,7 +1,5 @@
 """Turn the methods of a `ClusterMachine` into the Hypothesis rules that fit its scenario."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial

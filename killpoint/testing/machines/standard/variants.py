@@ -3,8 +3,6 @@
 Saved choices and `@reproduce_failure` hold these numbers, so their meanings must not change.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 

@@ -10,8 +10,6 @@ escapes.  A thread that waits for the server is parked inside the hook of `poll`
 - `hooks.py` and `trampoline.c` turn their Python functions into C functions.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

@@ -4,8 +4,6 @@ A connection can outlive its process, for example in a global of a module that h
 another process's socket.  So only the incarnation that has opened a connection may use it or close it.
 """
 
-from __future__ import annotations
-
 import ctypes
 
 from ....engines.refused_calls import note_refusal

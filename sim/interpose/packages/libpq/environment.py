@@ -4,8 +4,6 @@ An app has an environment of its own.  Other programs see the real `os.environ`,
 some of libpq's variables in Python, so those reads are filtered too.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import sys

@@ -6,8 +6,6 @@ when the Python code that called the driver resumes.  After an exception, all ca
 Cost: about 3 microseconds per call while a world is driven.
 """
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import sys

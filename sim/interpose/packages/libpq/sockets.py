@@ -1,7 +1,5 @@
 """libpq's sockets and name lookups, on the simulated kernel."""
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import socket

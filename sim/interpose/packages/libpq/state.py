@@ -1,7 +1,5 @@
 """What libpq and its drivers have opened in one incarnation."""
 
-from __future__ import annotations
-
 from ctypes import Array, addressof, c_char, create_string_buffer
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """The clocks, entropy, user and configuration files that libpq sees: the host's, and never the real machine's."""
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import os

@@ -1,7 +1,5 @@
 """Test clusters outside the simulator.  Every process is stopped by its id at the end."""
 
-from __future__ import annotations
-
 import io
 import json
 import os

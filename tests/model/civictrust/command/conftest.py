@@ -1,7 +1,5 @@
 """Share one running cluster among all tests, because starting it takes longer than most of them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -3,8 +3,6 @@
 A cut relay accepts bytes but delivers none, like a network that drops packets.  The pending bytes arrive when it is healed.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager

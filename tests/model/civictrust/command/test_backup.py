@@ -1,7 +1,5 @@
 """Back up and restore real processes.  `restore` and `status` claim no more than `verify` confirms."""
 
-from __future__ import annotations
-
 import shutil
 from argparse import Namespace
 

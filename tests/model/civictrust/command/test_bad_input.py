@@ -1,7 +1,5 @@
 """Bad input gives a one-line error and exit code 3, or a reported repair.  It never gives a wrong answer."""
 
-from __future__ import annotations
-
 import json
 from random import Random
 

@@ -1,7 +1,5 @@
 """End-to-end tests outside the simulator: documents survive kills, and all nodes agree."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The client's error message when no node gives a final answer.  The clock and the nodes are fakes."""
 
-from __future__ import annotations
-
 from argparse import Namespace
 from contextlib import nullcontext
 

@@ -1,7 +1,5 @@
 """An error on one connection, or in writing the output, does not end a process."""
 
-from __future__ import annotations
-
 import resource
 import socket
 import struct

@@ -1,7 +1,5 @@
 """Each place at which CivicTrust writes names the cause of a failure, ends with a true exit code, and gives the space back."""
 
-from __future__ import annotations
-
 import errno
 import os
 import resource

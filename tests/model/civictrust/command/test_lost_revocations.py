@@ -1,7 +1,5 @@
 """A restored cluster applies the recorded revocations before it serves, and no verdict gets milder."""
 
-from __future__ import annotations
-
 import shutil
 
 import pytest

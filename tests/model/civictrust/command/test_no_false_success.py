@@ -1,7 +1,5 @@
 """Exit code 0 means that the command took effect, and user input is escaped in the output."""
 
-from __future__ import annotations
-
 import json
 import re
 import time

@@ -1,7 +1,5 @@
 """Data from before a restore has no authority over the restored cluster."""
 
-from __future__ import annotations
-
 import shutil
 import socket
 from argparse import Namespace

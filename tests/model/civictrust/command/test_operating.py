@@ -1,7 +1,5 @@
 """Operator tasks: rotating keys, replacing nodes, taking a checkpoint and restoring it."""
 
-from __future__ import annotations
-
 import socket
 
 import pytest

@@ -1,7 +1,5 @@
 """Run the runbook's procedures for disks and members on real processes."""
 
-from __future__ import annotations
-
 import resource
 import shutil
 import subprocess

@@ -4,8 +4,6 @@ A `$ ...` line is a command, run by a shell in the cluster's folder.  The `=> ..
 capitals are placeholders.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

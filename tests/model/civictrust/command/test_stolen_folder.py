@@ -1,7 +1,5 @@
 """A rotation of the secrets makes a copy of a node's folder useless, and keeps honest documents valid."""
 
-from __future__ import annotations
-
 import errno
 import json
 import re

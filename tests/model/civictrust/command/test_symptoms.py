@@ -1,7 +1,5 @@
 """A node reports failed writes and slow syncs while they last, and the setting that it names keeps the leader."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

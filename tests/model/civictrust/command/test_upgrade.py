@@ -1,7 +1,5 @@
 """A running cluster of release 0.8.0 is upgraded one process at a time.  The release comes from the repository's history."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

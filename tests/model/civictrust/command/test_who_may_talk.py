@@ -1,7 +1,5 @@
 """Access control: replayed, unsigned, foreign and oversized requests are refused and logged, and change nothing."""
 
-from __future__ import annotations
-
 import socket
 
 import msgspec

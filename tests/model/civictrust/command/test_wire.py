@@ -1,7 +1,5 @@
 """Frames and values round-trip between processes, and malformed data raises `WireError`."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st

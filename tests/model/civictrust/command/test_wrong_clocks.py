@@ -1,7 +1,5 @@
 """A revocation stops the key and finds the forged documents, whatever the clocks say."""
 
-from __future__ import annotations
-
 import time
 from argparse import Namespace
 from datetime import UTC, datetime
