@@ -7,7 +7,7 @@ The code of a fault with `for_real` takes a `FaultWorld`, so that a type checker
 
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from ..properties.history import Value
 from .devices.memory import MemoryLimits
@@ -17,7 +17,7 @@ from .injecting.fault_ends import Described, FaultEnds
 from .injecting.membership import Hooks, Member, Roster
 from .recording.outcomes import UnsyncedLoss
 
-__all__ = ["FaultDisk", "FaultMachine", "FaultWorld", "MachineT"]
+__all__ = ["FaultDisk", "FaultMachine", "FaultWorld"]
 
 
 class _Clock(Protocol):
@@ -72,10 +72,7 @@ class FaultMachine(Member, Protocol):
     def disconnect(self) -> None: ...
 
 
-MachineT = TypeVar("MachineT", bound=FaultMachine)
-
-
-class FaultWorld(Protocol[MachineT]):
+class FaultWorld[MachineT: FaultMachine](Protocol):
     """A simulated or real world."""
 
     machines: dict[str, MachineT]

@@ -6,7 +6,7 @@ from math import inf
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from ..fault_world import MachineT
+    from ..fault_world import FaultMachine
     from ..machine import Machine, MachineWorld
 
 __all__ = ["resume_incarnation", "set_clock_rate", "stall_machine"]
@@ -20,7 +20,7 @@ def stall_machine(world: MachineWorld, machine: Machine) -> None:
         world.schedule_timer(world.now + seconds, machine, partial(resume_incarnation, world.resume, machine, machine.incarnation))
 
 
-def resume_incarnation(resume: Callable[[MachineT], None], machine: MachineT, incarnation: int) -> None:
+def resume_incarnation[MachineT: FaultMachine](resume: Callable[[MachineT], None], machine: MachineT, incarnation: int) -> None:
     """Resume a machine, unless the incarnation that was paused has died."""
     if machine.incarnation == incarnation and machine.alive:
         resume(machine)

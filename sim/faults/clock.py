@@ -19,7 +19,7 @@ from .effects import watch_count
 from .parameters import check_interval
 
 if TYPE_CHECKING:
-    from ..fault_world import FaultMachine, FaultWorld, MachineT
+    from ..fault_world import FaultMachine, FaultWorld
     from ..machine import Machine
     from ..world import World
 
@@ -38,7 +38,7 @@ class _Clock(Fault, frozen=True):
         """Disturb the target's clock.  The effect outlasts a restart of its program."""
         return self._kp_disturb_targets(world, partial(self.disturb, world))
 
-    def _kp_disturb_targets(self, world: FaultWorld[MachineT], disturb: Callable[[MachineT], None]) -> FaultOutcome:
+    def _kp_disturb_targets[MachineT: FaultMachine](self, world: FaultWorld[MachineT], disturb: Callable[[MachineT], None]) -> FaultOutcome:
         machines = world.resolve_several(self.target, world.strike_action)
         for machine in machines:
             disturb(machine)
@@ -74,11 +74,11 @@ class _Seconds(_Clock, frozen=True):
         if not isfinite(self.seconds) or not self.seconds:
             raise ValueError(f"seconds is {self.seconds!r}: it must be finite, and not 0")
 
-    def strike(self, world: FaultWorld[MachineT]) -> FaultOutcome:
+    def strike[MachineT: FaultMachine](self, world: FaultWorld[MachineT]) -> FaultOutcome:
         """Shift the target's clock, also in a real run.  The effect outlasts a restart of its program."""
         return self._kp_disturb_targets(world, lambda machine: self.disturb(world, machine))
 
-    def disturb(self, world: FaultWorld[MachineT], machine: MachineT) -> None:
+    def disturb[MachineT: FaultMachine](self, world: FaultWorld[MachineT], machine: MachineT) -> None:
         """Shift one machine's clock."""
         raise NotImplementedError
 
@@ -101,7 +101,7 @@ class ClockSkew(_Seconds, frozen=True):
         """Draw a shift of 10 ms to 1,000 s in either direction."""
         return cls(target=target_of(random, cast), seconds=_draw_shift(random), duration=duration_of(random))
 
-    def disturb(self, world: FaultWorld[MachineT], machine: MachineT) -> None:
+    def disturb[MachineT: FaultMachine](self, world: FaultWorld[MachineT], machine: MachineT) -> None:
         """Shift the clock, and shift it back after `duration`."""
         _shift_wall_clock(machine, self.seconds)
         undo = partial(_shift_wall_clock, machine, -self.seconds)
@@ -121,7 +121,7 @@ class ClockJump(_Seconds, frozen=True):
         """Draw a shift of 10 ms to 1,000 s in either direction."""
         return cls(target=target_of(random, cast), seconds=_draw_shift(random))
 
-    def disturb(self, world: FaultWorld[MachineT], machine: MachineT) -> None:
+    def disturb[MachineT: FaultMachine](self, world: FaultWorld[MachineT], machine: MachineT) -> None:
         """Shift the clock permanently."""
         _watch_wall_clock(world, machine)
         _shift_wall_clock(machine, self.seconds)
@@ -142,7 +142,7 @@ class ClockStrobe(_Seconds, frozen=True):
         period = log_uniform(random, 0.001, 0.5, 4)
         return cls(target=target_of(random, cast), seconds=_draw_shift(random), period=period, duration=duration_of(random))
 
-    def disturb(self, world: FaultWorld[MachineT], machine: MachineT) -> None:
+    def disturb[MachineT: FaultMachine](self, world: FaultWorld[MachineT], machine: MachineT) -> None:
         """Toggle the shift until the fault ends."""
         wrong = [False]
         over = [False]
@@ -219,7 +219,7 @@ class ClockDrift(_Clock, frozen=True):
         return super(ClockDrift, fault)._kp_apply_limits(limits, cast)
 
 
-def _watch_wall_clock(world: FaultWorld[MachineT], machine: MachineT) -> Callable[[], None]:
+def _watch_wall_clock[MachineT: FaultMachine](world: FaultWorld[MachineT], machine: MachineT) -> Callable[[], None]:
     """Count the fault being injected as effective only if the program reads its wall clock.  Return a function that stops watching."""
     return world.watch_effect(world.strike_action, lambda: machine.clock.wall_readings)
 

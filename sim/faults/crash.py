@@ -11,7 +11,7 @@ from ..disk import parse_keep
 from ..fault import Cast, Fault, FaultMix, FaultOutcome, downtime_of, log_uniform, target_of
 
 if TYPE_CHECKING:
-    from ..fault_world import FaultWorld, MachineT
+    from ..fault_world import FaultMachine, FaultWorld
     from ..world import World
 
 __all__ = ["Kill", "KillChild", "PowerLoss", "child_kills", "kills", "outages", "power_losses"]
@@ -27,7 +27,7 @@ class _Stop(Fault, frozen=True):
     def _kp_keep(self) -> str | None:
         raise NotImplementedError
 
-    def strike(self, world: FaultWorld[MachineT]) -> FaultOutcome:
+    def strike[MachineT: FaultMachine](self, world: FaultWorld[MachineT]) -> FaultOutcome:
         """Stop the targeted hosts and restart them after `duration`."""
 
         def stop(machine: MachineT) -> str:

@@ -22,7 +22,7 @@ from .effects import watch_machine
 from .parameters import check_positive
 
 if TYPE_CHECKING:
-    from ..fault_world import FaultDisk, FaultWorld, MachineT
+    from ..fault_world import FaultDisk, FaultMachine, FaultWorld
     from ..machine import Machine
     from ..world import World
 
@@ -94,7 +94,7 @@ class Scar(Fault, frozen=True):
         places = self.places(self.choice(disk))
         return msgspec.structs.replace(self, place=self.place % places - places) if places else self
 
-    def strike(self, world: FaultWorld[MachineT]) -> FaultOutcome:
+    def strike[MachineT: FaultMachine](self, world: FaultWorld[MachineT]) -> FaultOutcome:
         """Damage the target's disk.  Do nothing if it has no matching data."""
         machine = world.machines.get(self.target) or world.resolve(self.target)
         if machine is None:

@@ -4,12 +4,14 @@ from collections.abc import Callable, Collection
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from ..fault_world import FaultWorld, MachineT
+    from ..fault_world import FaultMachine, FaultWorld
 
 __all__ = ["watch_count", "watch_machine"]
 
 
-def watch_count(world: FaultWorld[MachineT], count: Callable[[], int], undo: Callable[[], None]) -> Callable[[], None]:
+def watch_count[MachineT: FaultMachine](
+    world: FaultWorld[MachineT], count: Callable[[], int], undo: Callable[[], None]
+) -> Callable[[], None]:
     """Count the fault being injected as effective only if `count()` grows.
 
     Returns:
@@ -24,6 +26,8 @@ def watch_count(world: FaultWorld[MachineT], count: Callable[[], int], undo: Cal
     return end
 
 
-def watch_machine(world: FaultWorld[MachineT], machine: MachineT, names: Collection[str], undo: Callable[[], None]) -> Callable[[], None]:
+def watch_machine[MachineT: FaultMachine](
+    world: FaultWorld[MachineT], machine: MachineT, names: Collection[str], undo: Callable[[], None]
+) -> Callable[[], None]:
     """Call `watch_count` with the sum of the named counters of `machine`."""
     return watch_count(world, lambda: sum(machine.affected[name] for name in names), undo)

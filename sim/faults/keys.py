@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, ClassVar, Self
 from ..fault import Cast, Fault, FaultMix, FaultOutcome, duration_of
 
 if TYPE_CHECKING:
-    from ..fault_world import FaultWorld, MachineT
+    from ..fault_world import FaultMachine, FaultWorld
 
 __all__ = ["CompromiseKey", "key_compromise"]
 
@@ -28,7 +28,7 @@ class CompromiseKey(Fault, frozen=True):
         """Draw one of the scenario's keys, and the time until its theft is noticed."""
         return cls(issuer=random.choice(cast.keys), duration=duration_of(random))
 
-    def strike(self, world: FaultWorld[MachineT]) -> FaultOutcome:
+    def strike[MachineT: FaultMachine](self, world: FaultWorld[MachineT]) -> FaultOutcome:
         """Call `Scenario.compromise` now, and `Scenario.notice` after `duration` seconds."""
         victims = world.membership.compromise(self.issuer)
         if not victims:

@@ -19,7 +19,7 @@ from .release import POLL_SECONDS, run_job, run_steps
 from .shutdown import GRACE, restart_gracefully
 
 if TYPE_CHECKING:
-    from ..fault_world import FaultWorld, MachineT
+    from ..fault_world import FaultMachine, FaultWorld
 
 __all__ = ["AddHost", "RemoveHost", "RollingRestart", "additions", "reconfigurations", "removals", "rolling_restarts"]
 
@@ -45,7 +45,7 @@ class AddHost(Fault, frozen=True):
             return cls(spare=random.choice(cast.spares))
         return cls()
 
-    def strike(self, world: FaultWorld[MachineT]) -> FaultOutcome:
+    def strike[MachineT: FaultMachine](self, world: FaultWorld[MachineT]) -> FaultOutcome:
         """Add the spare and start it."""
         machine = world.membership.spare(self.spare)
         if machine is None:
@@ -78,7 +78,7 @@ class RemoveHost(Fault, frozen=True):
         """Return a description such as `remove-host n1`."""
         return f"{self.kind()} {self.target}"
 
-    def strike(self, world: FaultWorld[MachineT]) -> FaultOutcome:
+    def strike[MachineT: FaultMachine](self, world: FaultWorld[MachineT]) -> FaultOutcome:
         """Remove the target, unless it is the last host or the budget forbids it."""
         machine = world.resolve(self.target)
         if machine is None or machine.name not in world.membership.members or len(world.membership.members) == 1:
@@ -134,7 +134,7 @@ class RollingRestart(Fault, frozen=True):
             text += f", SIGKILL after {self.grace:g} s"
         return text
 
-    def strike(self, world: FaultWorld[MachineT]) -> FaultOutcome:
+    def strike[MachineT: FaultMachine](self, world: FaultWorld[MachineT]) -> FaultOutcome:
         """Schedule the restart of each host, and the rollback if there is one."""
         if self.version and (world.scenario is None or self.version not in world.scenario.versions):
             return FaultOutcome("nothing", detail=f"there is no version {self.version}")
@@ -154,7 +154,9 @@ class RollingRestart(Fault, frozen=True):
                 self._kp_roll(world, "", world.now + self.duration, cause, action)
         return FaultOutcome("struck", hosts, self.version)
 
-    def _kp_release(self, world: FaultWorld[MachineT], jobs: Collection[str], cause: int | None, action: int) -> Iterator[float]:
+    def _kp_release[MachineT: FaultMachine](
+        self, world: FaultWorld[MachineT], jobs: Collection[str], cause: int | None, action: int
+    ) -> Iterator[float]:
         """Run the jobs and restart the other hosts, strictly in order.  Stop at a host that cannot have its turn."""
         roster, rollback = world.membership, world.now + self.duration
         for name in world.system:
@@ -183,19 +185,23 @@ class RollingRestart(Fault, frozen=True):
         if self.duration:
             self._kp_roll(world, "", max(rollback, world.now), cause, action)
 
-    def _kp_has_programs_from(self, world: FaultWorld[MachineT], name: str) -> bool:
+    def _kp_has_programs_from[MachineT: FaultMachine](self, world: FaultWorld[MachineT], name: str) -> bool:
         """Return True if the version has a program for this host or a later one."""
         assert world.scenario is not None
         remaining = dropwhile(lambda host: host != name, world.system)
         return any(host in world.scenario.versions[self.version] for host in remaining)
 
-    def _kp_roll(self, world: FaultWorld[MachineT], version: str, start: float, cause: int | None, action: int) -> None:
+    def _kp_roll[MachineT: FaultMachine](
+        self, world: FaultWorld[MachineT], version: str, start: float, cause: int | None, action: int
+    ) -> None:
         hosts = [name for name in world.membership.members if name not in world.membership.jobs]
         for place, name in enumerate(hosts):
             restart = partial(self._kp_restart, world, name, version, cause, action)
             world.schedule_end(start + place * self.gap, action, restart)
 
-    def _kp_restart(self, world: FaultWorld[MachineT], name: str, version: str, cause: int | None, action: int, tries: int = TRIES) -> None:
+    def _kp_restart[MachineT: FaultMachine](
+        self, world: FaultWorld[MachineT], name: str, version: str, cause: int | None, action: int, tries: int = TRIES
+    ) -> None:
         """Install `version` on one host, and restart the host when the budget allows.  A host that is down gets the version at its next
         start.
         """

@@ -18,7 +18,7 @@ from ..noise import keyed_integer
 from .parameters import check_interval
 
 if TYPE_CHECKING:
-    from ..fault_world import FaultWorld, MachineT
+    from ..fault_world import FaultMachine, FaultWorld
 
 __all__ = ["SHAPES", "Flap", "Partition", "Swizzle", "cut_off", "flaps", "partitions", "shapes", "swizzles"]
 
@@ -67,7 +67,7 @@ class _Cut(Fault, frozen=True, kw_only=True):
             return ""
         return f" from {' and '.join(self.groups())}"
 
-    def _kp_plan(self, world: FaultWorld[MachineT], shape: str, name: str) -> _Links:
+    def _kp_plan[MachineT: FaultMachine](self, world: FaultWorld[MachineT], shape: str, name: str) -> _Links:
         """Return the links that `shape` cuts around the host `name`."""
         links, inside = _links(shape, world.system, name)
         if not self.system:
@@ -75,7 +75,7 @@ class _Cut(Fault, frozen=True, kw_only=True):
         others = self._kp_list_others(world)
         return _Links(LinkSet([*links, *_between(shape, inside, others)]), tuple(inside), external=bool(others))
 
-    def _kp_list_others(self, world: FaultWorld[MachineT]) -> list[str]:
+    def _kp_list_others[MachineT: FaultMachine](self, world: FaultWorld[MachineT]) -> list[str]:
         """Return the selected hosts outside the system."""
         others: list[str] = []
         if self.outsiders:
@@ -146,7 +146,7 @@ class Partition(_Cut, frozen=True):
             return fault
         return msgspec.structs.replace(fault, shape="isolate")
 
-    def _kp_plan(self, world: FaultWorld[MachineT], shape: str, name: str) -> _Links:
+    def _kp_plan[MachineT: FaultMachine](self, world: FaultWorld[MachineT], shape: str, name: str) -> _Links:
         if not self.companions and not self.lost_clients:
             return super()._kp_plan(world, shape, name)
         side = [host for host in dict.fromkeys((name, *self.companions)) if host in world.machines]
@@ -157,7 +157,7 @@ class Partition(_Cut, frozen=True):
         blocks = [*_between(shape, side, rest), *_between(shape, inside, others)]
         return _Links(LinkSet(blocks), tuple(inside), external=bool(others))
 
-    def strike(self, world: FaultWorld[MachineT]) -> FaultOutcome:
+    def strike[MachineT: FaultMachine](self, world: FaultWorld[MachineT]) -> FaultOutcome:
         """Cut the links for `duration` seconds."""
         machine = world.resolve(self.target)
         if machine is None or machine.name not in world.system:
@@ -165,13 +165,13 @@ class Partition(_Cut, frozen=True):
         return _cut_for(world, self._kp_plan(world, self.shape, machine.name), self.duration)
 
 
-def cut_off(world: FaultWorld[MachineT], inside: Sequence[str], duration: float) -> FaultOutcome:
+def cut_off[MachineT: FaultMachine](world: FaultWorld[MachineT], inside: Sequence[str], duration: float) -> FaultOutcome:
     """Cut all links between these hosts and the rest of the system for `duration` seconds."""
     links = _between("isolate", inside, _list_rest(world.system, inside))
     return _cut_for(world, _Links(LinkSet(links), tuple(inside), external=False), duration)
 
 
-def _cut_for(world: FaultWorld[MachineT], plan: _Links, duration: float) -> FaultOutcome:
+def _cut_for[MachineT: FaultMachine](world: FaultWorld[MachineT], plan: _Links, duration: float) -> FaultOutcome:
     if all(world.network.is_cut(*link) for link in plan.links):
         return FaultOutcome("nothing")
     if not _affords_cut(world, plan):
@@ -206,7 +206,7 @@ def _between(shape: str, inside: Sequence[str], outside: Sequence[str]) -> list[
     return {"inbound": inward, "outbound": outward}.get(shape, inward + outward)
 
 
-def _affords_cut(world: FaultWorld[MachineT], plan: _Links) -> bool:
+def _affords_cut[MachineT: FaultMachine](world: FaultWorld[MachineT], plan: _Links) -> bool:
     """Return True if the budget allows cutting these links too."""
     if world.tolerates is None:
         return True
@@ -217,7 +217,7 @@ def _affords_cut(world: FaultWorld[MachineT], plan: _Links) -> bool:
         world.network.heal(plan.links)
 
 
-def _cut(world: FaultWorld[MachineT], plan: _Links, action: int) -> Callable[[], None]:
+def _cut[MachineT: FaultMachine](world: FaultWorld[MachineT], plan: _Links, action: int) -> Callable[[], None]:
     """Cut the links for the fault of action number `action`.  Return the function that heals them."""
     world.network.cut(plan.links)
     for name in plan.cut_off:
@@ -259,7 +259,7 @@ class Flap(_Cut, frozen=True):
         """Return a description such as `flap n1 0.2`."""
         return f"{self.kind()} {self.target} {self.period}{self._kp_describe_groups()}"
 
-    def strike(self, world: FaultWorld[MachineT]) -> FaultOutcome:
+    def strike[MachineT: FaultMachine](self, world: FaultWorld[MachineT]) -> FaultOutcome:
         """Alternate between cutting and healing for `duration` seconds."""
         machine = world.resolve(self.target)
         if machine is None or machine.name not in world.system:
@@ -334,7 +334,7 @@ class Swizzle(_Cut, frozen=True):
         targets = self.targets[: max(int(half / self.gap), 1)]
         return msgspec.structs.replace(self, targets=targets, duration=half)
 
-    def strike(self, world: FaultWorld[MachineT]) -> FaultOutcome:
+    def strike[MachineT: FaultMachine](self, world: FaultWorld[MachineT]) -> FaultOutcome:
         """Cut the hosts off in order.  After `duration`, reconnect the second half of them and then the first."""
         hosts = [name for name in self.targets if name in world.system]
         if not hosts:

@@ -11,7 +11,7 @@ from ..fault import Fault, FaultMix, FaultOutcome
 from .effects import watch_machine
 
 if TYPE_CHECKING:
-    from ..fault_world import FaultWorld, MachineT
+    from ..fault_world import FaultMachine, FaultWorld
 
 __all__ = ["Pause", "pauses"]
 
@@ -27,7 +27,7 @@ class Pause(Fault, frozen=True):
     for_real: ClassVar[bool] = True
     target: str
 
-    def strike(self, world: FaultWorld[MachineT]) -> FaultOutcome:
+    def strike[MachineT: FaultMachine](self, world: FaultWorld[MachineT]) -> FaultOutcome:
         """Pause for `duration` seconds."""
 
         def pause(machine: MachineT) -> None:

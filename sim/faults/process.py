@@ -15,7 +15,7 @@ from .effects import watch_machine
 from .parameters import check_positive
 
 if TYPE_CHECKING:
-    from ..fault_world import FaultWorld, MachineT
+    from ..fault_world import FaultMachine, FaultWorld
     from ..machine import Machine
     from ..world import World
 
@@ -157,7 +157,7 @@ class MemoryLimit(Fault, frozen=True):
         """Return a description such as `memory-limit n1, 65,536 bytes`."""
         return f"{self.kind()} {self.target}, {self.bytes:,} bytes"
 
-    def strike(self, world: FaultWorld[MachineT]) -> FaultOutcome:
+    def strike[MachineT: FaultMachine](self, world: FaultWorld[MachineT]) -> FaultOutcome:
         """Limit the target's memory for `duration` seconds.  The limit outlasts a restart of its program."""
 
         def limit(machine: MachineT) -> None:
@@ -195,14 +195,14 @@ class OutOfMemory(Fault, frozen=True):
         uptime, delay = duration_of(random, most=0.5), downtime_of(random)
         return cls(target=target_of(random, cast), times=random.randint(1, 5), uptime=uptime, delay=delay)
 
-    def strike(self, world: FaultWorld[MachineT]) -> FaultOutcome:
+    def strike[MachineT: FaultMachine](self, world: FaultWorld[MachineT]) -> FaultOutcome:
         """Kill the target now and schedule the remaining kills."""
         machines = world.resolve_several(self.target, world.strike_action)
         over: list[bool] = []
         world.end_later(0.0, lambda: over.append(True))
         return strike_hosts(world, machines, lambda machine: self._kp_kill(world, machine, self.times, over))
 
-    def _kp_kill(self, world: FaultWorld[MachineT], machine: MachineT, left: int, over: list[bool]) -> None:
+    def _kp_kill[MachineT: FaultMachine](self, world: FaultWorld[MachineT], machine: MachineT, left: int, over: list[bool]) -> None:
         if over:  # the recovery phase has started
             return
         if machine.coming_up:  # the host of a real run is still loading its program

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from ..injecting.membership import REMOVED
 
 if TYPE_CHECKING:
-    from ..fault_world import FaultWorld, MachineT
+    from ..fault_world import FaultMachine, FaultWorld
 
 __all__ = ["POLL_SECONDS", "run_job", "run_steps"]
 
@@ -19,7 +19,7 @@ POLL_SECONDS = 0.05
 """The time between two looks at a host that a release waits for."""
 
 
-def run_steps(world: FaultWorld[MachineT], steps: Iterator[float]) -> None:
+def run_steps[MachineT: FaultMachine](world: FaultWorld[MachineT], steps: Iterator[float]) -> None:
     """Run a release, which yields the seconds to wait after each of its steps."""
     seconds = next(steps, None)
     if seconds is None:
@@ -29,7 +29,9 @@ def run_steps(world: FaultWorld[MachineT], steps: Iterator[float]) -> None:
     world.schedule_timer(world.now + seconds, world.machines[world.membership.deploying], resume)
 
 
-def run_job(world: FaultWorld[MachineT], machine: MachineT, version: str, cause: int | None) -> Generator[float, None, bool]:
+def run_job[MachineT: FaultMachine](
+    world: FaultWorld[MachineT], machine: MachineT, version: str, cause: int | None
+) -> Generator[float, None, bool]:
     """Run a version's job after its previous run, and wait for its success.  Return False if the host is removed first."""
     yield from _await_success(world, machine)
     world.membership.install(machine, version)
@@ -38,7 +40,7 @@ def run_job(world: FaultWorld[MachineT], machine: MachineT, version: str, cause:
     return machine.role != REMOVED
 
 
-def _await_success(world: FaultWorld[MachineT], machine: MachineT) -> Iterator[float]:
+def _await_success[MachineT: FaultMachine](world: FaultWorld[MachineT], machine: MachineT) -> Iterator[float]:
     """Wait until a job returns.
 
     After any other end, its fault, its restart policy or the recovery phase starts it again.

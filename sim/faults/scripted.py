@@ -11,7 +11,7 @@ from ..fault import Fault, FaultOutcome
 from .partition import cut_off
 
 if TYPE_CHECKING:
-    from ..fault_world import FaultWorld, MachineT
+    from ..fault_world import FaultMachine, FaultWorld
     from ..world import World
 
 __all__ = ["Heal", "NoticeTheft", "Restart", "Resume", "Split"]
@@ -28,7 +28,7 @@ class Split(Fault, frozen=True):
         """Return for example `split n1 n2`."""
         return f"{self.kind()} {' '.join(self.hosts)}"
 
-    def strike(self, world: FaultWorld[MachineT]) -> FaultOutcome:
+    def strike[MachineT: FaultMachine](self, world: FaultWorld[MachineT]) -> FaultOutcome:
         """Cut the links for `duration` seconds."""
         return cut_off(world, [name for name in self.hosts if name in world.system], self.duration)
 

@@ -13,7 +13,7 @@ from ..budget import strike_hosts
 from ..fault import Cast, Fault, FaultMix, FaultOutcome, downtime_of, target_of
 
 if TYPE_CHECKING:
-    from ..fault_world import FaultWorld, MachineT
+    from ..fault_world import FaultMachine, FaultWorld
 
 __all__ = ["GRACE", "GracefulStop", "graceful_stops", "restart_gracefully"]
 
@@ -47,7 +47,7 @@ class GracefulStop(Fault, frozen=True):
         """Return a description such as `graceful-stop n1, SIGKILL after 10 s`."""
         return f"{self.kind()} {self.target}, SIGKILL after {self.grace:g} s"
 
-    def strike(self, world: FaultWorld[MachineT]) -> FaultOutcome:
+    def strike[MachineT: FaultMachine](self, world: FaultWorld[MachineT]) -> FaultOutcome:
         """Send SIGTERM to the targeted hosts, unless they are already shutting down."""
 
         def stop(machine: MachineT) -> None:
@@ -59,7 +59,7 @@ class GracefulStop(Fault, frozen=True):
         return strike_hosts(world, [machine for machine in machines if machine.stopping is None], stop)
 
 
-def restart_gracefully(
+def restart_gracefully[MachineT: FaultMachine](
     world: FaultWorld[MachineT], machine: MachineT, grace: float, downtime: float, action: int, cause: int | None
 ) -> None:
     """Send SIGTERM to a live host, kill it after `grace` seconds, and restart it `downtime` seconds after it has ended.

@@ -9,7 +9,7 @@ from typing import Protocol
 from ...properties.invariants.safety import add_no_crash
 from ...properties.verdict import Property
 from ..budget import impaired
-from ..fault_world import FaultWorld, MachineT
+from ..fault_world import FaultMachine, FaultWorld
 from ..scenario import OperationSpec, Scenario
 from ..scenario.keys import list_read_back
 from ..scenario.models import bind_models
@@ -75,7 +75,7 @@ def list_failovers(waiting: Mapping[int, Inject], operations: Mapping[str, Opera
     return {}
 
 
-def revive_hosts(world: FaultWorld[MachineT], finished: Container[str]) -> None:
+def revive_hosts[MachineT: FaultMachine](world: FaultWorld[MachineT], finished: Container[str]) -> None:
     """Resume the paused hosts, and restart the dead ones whose programs have not finished."""
     jobs = world.membership.jobs
     for machine in list(world.machines.values()):  # a resumed host may reach the injection point of a twin
@@ -86,7 +86,7 @@ def revive_hosts(world: FaultWorld[MachineT], finished: Container[str]) -> None:
             world.restart(machine)
 
 
-def has_survived(world: FaultWorld[MachineT], scenario: Scenario, booting: Iterable[str] = ()) -> bool:
+def has_survived[MachineT: FaultMachine](world: FaultWorld[MachineT], scenario: Scenario, booting: Iterable[str] = ()) -> bool:
     """Return True if the system tolerates the damage that remains after all faults have ended.  `booting` hosts count as healthy."""
     return len(impaired(world).difference(booting)) <= scenario._kp_count_tolerated(world.membership.jobs)
 

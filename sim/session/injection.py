@@ -12,7 +12,7 @@ from ..injecting.membership import REMOVED, SPARE
 from ..processes import find_refusal
 
 if TYPE_CHECKING:
-    from ..fault_world import FaultWorld, MachineT
+    from ..fault_world import FaultMachine, FaultWorld
     from ..world import World
 
 __all__ = ["call_strike", "has_active_faults", "inject_fault", "outcome_detail"]
@@ -25,7 +25,9 @@ def inject_fault(fault: Fault, number: int, world: World) -> FaultOutcome:
     return call_strike(fault, number, world, partial(fault.strike, world))
 
 
-def call_strike(fault: Fault, number: int, world: FaultWorld[MachineT], strike: Callable[[], object]) -> FaultOutcome:
+def call_strike[MachineT: FaultMachine](
+    fault: Fault, number: int, world: FaultWorld[MachineT], strike: Callable[[], object]
+) -> FaultOutcome:
     """Call `strike`, which injects the fault of action `number`, and return its outcome.
 
     Raises:
@@ -45,7 +47,7 @@ def call_strike(fault: Fault, number: int, world: FaultWorld[MachineT], strike: 
     return result
 
 
-def _describe_action(fault: Fault, number: int, world: FaultWorld[MachineT]) -> str:
+def _describe_action[MachineT: FaultMachine](fault: Fault, number: int, world: FaultWorld[MachineT]) -> str:
     return f"the fault {fault.describe()} (action {number + 1}, at {world.now:.6f} s)"
 
 
@@ -54,7 +56,7 @@ def outcome_detail(result: FaultOutcome) -> dict[str, Value]:
     return {"effect": result.effect} | ({"why": result.detail} if result.effect != "struck" and result.detail else {})
 
 
-def has_active_faults(world: FaultWorld[MachineT]) -> bool:
+def has_active_faults[MachineT: FaultMachine](world: FaultWorld[MachineT]) -> bool:
     """Return True if the recovery phase has anything to undo: an active fault, a down or paused host, or a cut link."""
     down = any(not (machine.alive or machine.coming_up or machine.role in (SPARE, REMOVED)) for machine in world.machines.values())
     return down or world.troubled or bool(world.network.cuts) or any(machine.paused for machine in world.machines.values())

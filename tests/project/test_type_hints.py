@@ -22,7 +22,7 @@ DEFERRED = {
     "StatementReport": "killpoint.report.failures.statements:StatementReport",
     "World": "killpoint.sim.world:World",
     "FaultWorld": "killpoint.sim.fault_world:FaultWorld",
-    "MachineT": "killpoint.sim.fault_world:MachineT",
+    "FaultMachine": "killpoint.sim.fault_world:FaultMachine",
 }
 """The names that only type checkers import.  Add none.
 

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, ClassVar
 from ....sim.fault import Fault, FaultOutcome
 
 if TYPE_CHECKING:
-    from ....sim.fault_world import FaultWorld, MachineT
+    from ....sim.fault_world import FaultMachine, FaultWorld
 
 __all__ = ["MalformedInput", "ToldAgain"]
 
@@ -18,7 +18,7 @@ class MalformedInput(Fault, frozen=True):
 
     for_real: ClassVar[bool] = True
 
-    def strike(self, world: FaultWorld[MachineT]) -> FaultOutcome:  # noqa: ARG002  # the interface of faults
+    def strike[MachineT: FaultMachine](self, world: FaultWorld[MachineT]) -> FaultOutcome:  # noqa: ARG002  # the interface of faults
         """Report the fault as injected without changing anything."""
         return FaultOutcome("struck")
 
@@ -32,7 +32,7 @@ class ToldAgain(Fault, frozen=True):
     for_real: ClassVar[bool] = True
     issuer: str
 
-    def strike(self, world: FaultWorld[MachineT]) -> FaultOutcome:
+    def strike[MachineT: FaultMachine](self, world: FaultWorld[MachineT]) -> FaultOutcome:
         """Notify the operator again."""
         world.membership.notice(self.issuer)
         return FaultOutcome("struck")
