@@ -125,12 +125,13 @@ class HostModules:
     def install(self) -> None:
         """Replace the user's modules in `sys.modules` with this incarnation's."""
         modules = sys.modules
-        if self._scanned != _fingerprint():
+        has_imported = self._scanned != _fingerprint()
+        if has_imported:
             self._other_names = [name for name, module in list(modules.items()) if self._is_own(name, module)]
         self._others = _pop_modules(list(filter(modules.__contains__, self._other_names)))
         modules[_MARKER.__name__] = _MARKER
         modules.update(self._own)
-        self._pending.switch(self._others)
+        self._pending.switch(self._others, has_imported=has_imported)
         self._lazy_mode.switch()
 
     def uninstall(self) -> None:
@@ -138,13 +139,14 @@ class HostModules:
         modules, known = sys.modules, self._own
         recent = list(takewhile(_MARKER.__name__.__ne__, reversed(modules)))
         recent.reverse()
-        if recent != list(known):  # most slices import nothing
+        has_imported = recent != list(known)
+        if has_imported:  # most slices import nothing
             recent = [name for name in recent if name in known or self._is_own(name, modules[name])]
         self._own = _pop_modules(recent)
         del modules[_MARKER.__name__]
         modules.update(self._others)
         self._lazy_mode.switch()
-        self._pending.switch(self._own)
+        self._pending.switch(self._own, has_imported=has_imported)
         self._scanned = _fingerprint()
         if self._hides and len(sys.meta_path) != self._finders:
             self._drop_repeated_finders()

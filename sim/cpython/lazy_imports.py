@@ -5,9 +5,9 @@ import dis
 import sys
 import types
 from collections.abc import Container, Mapping
-from functools import cache, lru_cache
+from functools import cache
 from importlib.machinery import SourceFileLoader
-from typing import Any
+from typing import Any, ClassVar
 
 __all__ = ["LazyMode", "PendingSubmodules", "find_lazy_target", "list_lazy_imports"]
 
@@ -36,23 +36,28 @@ class PendingSubmodules:
     removes the entry.  Every other copy of `a` still needs it.
     """
 
+    _latest: ClassVar[tuple[int, Mapping[str, list[str]]]] = 0, {}
+    """The size and the names of the interpreter's table at the last switch of any host.  Copying it at each one would slow every slice."""
+
     def __init__(self) -> None:
         self._names: Mapping[str, list[str]] = {}
 
-    def switch(self, removed: Container[str]) -> None:
+    def switch(self, removed: Container[str], *, has_imported: bool) -> None:
         """Remember the imports of the side that stops, and renew the imports of the side whose modules have just been installed.
 
         `removed` has the modules of the side that stops.  Only its own copy of a package can have used up another copy's entry.
+        `has_imported` says whether that side may have loaded a module.  Otherwise the table can only have grown.
         """
-        earlier, self._names = self._names, _group_submodules(frozenset(sys.lazy_modules))
+        if has_imported or len(sys.lazy_modules) != self._latest[0]:
+            PendingSubmodules._latest = len(sys.lazy_modules), _group_submodules(sys.lazy_modules)
+        earlier, self._names = self._names, self._latest[1]
         for package in filter(removed.__contains__, earlier):
             for name in earlier[package]:
                 if name not in sys.modules:
                     exec(_compile_declaration(name), {"__name__": __name__})  # noqa: S102
 
 
-@lru_cache(maxsize=16)  # this runs twice per slice, and the names rarely change
-def _group_submodules(names: frozenset[str]) -> Mapping[str, list[str]]:
+def _group_submodules(names: set[str]) -> Mapping[str, list[str]]:
     """Return the dotted names by their top-level package, sorted."""
     groups: dict[str, list[str]] = {}
     for name in sorted(names):
