@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 __tracebackhide__ = True  # the wrappers below surround the tests and fixtures of every project
 
-_OLDEST = 8
+_OLDEST = 9
 _MAJOR = pytest.__version__.partition(".")[0]
 _IS_SUPPORTED = not _MAJOR.isdigit() or int(_MAJOR) >= _OLDEST
 

@@ -231,12 +231,14 @@ def _unwrap_plugins(function: Any) -> Any:
 
 def _is_per_run(name: str, function: Callable[..., Any], arguments: dict[str, object]) -> bool:
     """Return True for the project's own fixtures, for `setup_method` and its like, and for fixtures that need a run."""
-    if name in _ALWAYS_PER_RUN or name.startswith(("_xunit_setup", "_unittest_setup")) or is_async(function):
+    if name in _ALWAYS_PER_RUN or is_async(function):
         return True
+    if _package_of(function) == "_pytest":
+        return getattr(function, "__closure__", None) is not None  # pytest makes a closure around each such method
     if _package_of(function) == "pytest_django" or any(isinstance(value, PerRunFixture) for value in arguments.values()):
         return True
     code = getattr(inspect.unwrap(function), "__code__", None)
-    return code is not None and not is_installed(code.co_filename) and _package_of(function) != "_pytest"
+    return code is not None and not is_installed(code.co_filename)
 
 
 def _create_folder(test: str) -> Path:

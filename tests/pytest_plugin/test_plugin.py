@@ -409,7 +409,7 @@ def test_a_machine_named_like_a_test_is_an_error_that_shows_the_fix(project: pyt
 @pytest.mark.parametrize(
     ("damage", "reason"),
     [
-        ("import pytest; pytest.__version__ = '7.4.4'", "needs pytest 8"),
+        ("import pytest; pytest.__version__ = '7.4.4'", "needs pytest 9"),
         ("sys.modules['killpoint.pytest_plugin.stale_schedules'] = None", "cannot be loaded"),
     ],
 )
