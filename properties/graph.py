@@ -23,17 +23,16 @@ Checkers of long histories use arrays instead.  networkx is imported when the fi
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
+
+lazy import networkx as nx
 
 from ._support.unmasked_files import write_unmasked
 from .graph_events import TraceEventLike, describe_event, history_events
 from .history import History, Operation, Value
 from .values.nan import equate_nan
-
-if TYPE_CHECKING:
-    import networkx as nx
-
-    from .verdict import Verdict
+lazy from .graph_export import ExportableGraph, graphml
+lazy from .verdict import Verdict
 
 __all__ = [
     "HAPPENED_BEFORE",
@@ -98,8 +97,6 @@ def _add_operations(graph: HistoryGraph, operations: Sequence[Operation]) -> Non
 
 def empty_graph() -> HistoryGraph:
     """Return a history graph without nodes."""
-    from .graph_export import ExportableGraph  # noqa: PLC0415  # imports networkx
-
     return ExportableGraph()
 
 
@@ -133,8 +130,6 @@ def write_graphml(graph: HistoryGraph, path: str | Path) -> None:
     Raises:
         OSError: the file cannot be written.
     """
-    from .graph_export import graphml  # noqa: PLC0415  # imports networkx
-
     write_unmasked(path, [graphml(graph)])
 
 
@@ -251,8 +246,6 @@ def causal_past(graph: HistoryGraph, *ends: Node) -> HistoryGraph:
     Raises:
         KeyError: one of `ends` is not in the graph.
     """
-    import networkx as nx  # noqa: PLC0415  # half a second
-
     causal = nx.subgraph_view(graph, filter_edge=_is_happened_before_edge)
     past: set[Node] = set()
     for node in ends:

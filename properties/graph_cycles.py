@@ -13,7 +13,9 @@ Cost: reachability is kept as one bit for each pair of operation and version, so
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
+
+lazy import networkx as nx
 
 from .graph import HistoryGraph, Node, copy_subgraph, operations_of
 from .history import Operation, Outcome, Value, render
@@ -21,9 +23,6 @@ from .models.independent import Independent
 from .models.kv import KeyValue, settle_absence
 from .models.registers import CasRegister, Register
 from .specification import Specification, overridden
-
-if TYPE_CHECKING:
-    import networkx as nx
 
 __all__ = ["Counterexample", "NotCoveredError", "find_cycle", "supports_specification"]
 
@@ -184,8 +183,6 @@ def _operation_node(operation: Operation) -> Node:
 
 def _copy_real_time_edges(graph: HistoryGraph) -> nx.DiGraph[Node]:
     """Copy the real-time edges.  The nodes are in order of invocation, which is a topological order."""
-    import networkx as nx  # noqa: PLC0415  # half a second
-
     order: nx.DiGraph[Node] = nx.DiGraph()
     order.add_nodes_from(map(_operation_node, operations_of(graph)))
     order.add_edges_from((earlier, later) for earlier, later, data in graph.edges(data=True) if data["kind"] == "real-time")
@@ -225,8 +222,6 @@ def _find_connected_pairs(
     real_time: nx.DiGraph[Node], sources: Sequence[Operation], targets: Sequence[Operation]
 ) -> Iterator[tuple[Operation, Operation]]:
     """Yield a few pairs (source, target) that real-time edges connect, at least one if any exists.  Prefer writes, which are last."""
-    import networkx as nx  # noqa: PLC0415  # half a second
-
     completed = [source for source in sources if source.completed is not None]
     # What follows any operation also follows the first to complete, so the others add no target.
     for source in dict.fromkeys([*completed[-1:], *sorted(completed, key=lambda operation: operation.completed or 0)[:1]]):

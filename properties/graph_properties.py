@@ -22,6 +22,8 @@ from itertools import compress, islice, repeat
 from operator import or_
 from typing import Any, ClassVar, overload
 
+lazy import networkx as nx
+
 from .graph import HistoryGraph, Node, TraceEventLike, describe_event, graph_of, operations_of
 from .history import OK, Complete, Event, History, Incident, Invoke, Observe, Operation, render
 from .judged import Judged, Need
@@ -255,8 +257,6 @@ def ordered_pairs(graph: HistoryGraph, kind: str = "real-time") -> Iterator[tupl
     Raises:
         ValueError: `kind` is not `real-time`, `process` or `reads-from`.
     """
-    import networkx as nx  # noqa: PLC0415  # half a second
-
     if kind not in ("real-time", "process", "reads-from"):
         raise ValueError(f"edges between operations are real-time, process or reads-from, not {kind!r}")
     edges: nx.DiGraph[Node] = nx.DiGraph((earlier, later) for earlier, later, data in graph.edges(data=True) if data["kind"] == kind)

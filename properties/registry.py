@@ -13,6 +13,7 @@ from importlib import import_module
 from typing import Any, Literal, NamedTuple
 
 from ._support.plugins import PluginError, PluginGroup
+lazy from .specification import Specification
 
 __all__ = ["BUILT_IN", "INSTALLED", "ISOLATION", "LOCKING", "Checker", "SpecializedChecker", "all_checkers", "find_checker", "is_installed"]
 
@@ -145,8 +146,6 @@ _NAME = re.compile(r"[a-z0-9][a-z0-9_-]*")
 
 def _as_checker(name: str, found: object) -> Checker:
     """Validate the object of an entry point, which is a `Checker` or a model."""
-    from .specification import Specification  # noqa: PLC0415  # keeps this module quick to import
-
     checker = replace(found, name=name) if isinstance(found, Checker) else Checker(name, found)
     if not _NAME.fullmatch(name):
         raise PluginError("a checker's name may contain only lowercase letters, digits, dashes and underscores")

@@ -23,7 +23,7 @@ import traceback
 from argparse import Namespace
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
+lazy from multiprocessing.connection import Connection
 
 from ..checking import Question, examine, fitting, models, none_fits
 from ..checking.limits import DEFAULT_TIMEOUT, GRACE, Limits, available_megabytes
@@ -40,9 +40,8 @@ from .console import exit_code_for, print_json, refuse_unwritable, report_slow_c
 from .plugins import load_and_warn
 from .read_progress import ReadProgress
 from .stdin import spool_stdin
-
-if TYPE_CHECKING:
-    from multiprocessing.connection import Connection
+lazy from ..explore.support.workers import Worker, WorkerDiedError, WorkerError, messages
+lazy from ..visualize import Picture
 
 __all__ = ["run"]
 
@@ -145,7 +144,6 @@ def run_in_child(work: Callable[[], Verdict], seconds: float, *, counts_cpu: boo
     """
     if not hasattr(os, "fork") or threading.active_count() > 1:
         return work()
-    from ..explore.support.workers import Worker, WorkerDiedError, WorkerError, messages  # noqa: PLC0415  # slow to import
 
     def send_verdict(parent: Connection) -> None:
         try:
@@ -189,8 +187,6 @@ def _check_within_limits(model: str, options: Namespace) -> Verdict:
         return Verdict(model, Status.UNKNOWN, "not decided, because the check ran out of memory")
     # Drawing is outside the limits, so a slow picture cannot turn a verdict into `unknown`.
     if options.html is not None:
-        from ..visualize import Picture  # noqa: PLC0415  # slow to import and rarely needed
-
         try:
             Picture.of(examined, f"{options.file.name}, {model}", options.timeout).save(options.html)
         except OSError as error:

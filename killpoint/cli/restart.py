@@ -6,6 +6,10 @@ import sys
 from argparse import Namespace
 from collections.abc import Sequence
 from pathlib import Path
+lazy import subprocess
+
+lazy from ..explore.determinism.confirm import fresh_environment
+lazy from ..explore.support.hash_seeds import SEED_LIMIT, read_hash_seed
 
 __all__ = ["choose_hash_seed", "required_hash_seed", "restart_with_hash_seed"]
 
@@ -22,8 +26,6 @@ def choose_hash_seed(options: Namespace) -> int | None:
     """
     if options.command in _LISTINGS or os.environ.get("PYTHONHASHSEED") or not _is_plain_command():
         return None
-    from ..explore.support.hash_seeds import SEED_LIMIT, read_hash_seed  # noqa: PLC0415  # `check` never imports `explore`
-
     saved = read_hash_seed(Path(getattr(options, "file", None) or getattr(options, "scenario", None) or ""))
     if saved is not None:
         return saved
@@ -66,10 +68,6 @@ def restart_with_hash_seed(seed: int, arguments: Sequence[str] | None) -> int | 
     try:
         if arguments is None:
             os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], {**_copy_environment(), "PYTHONHASHSEED": str(seed)})  # noqa: S606
-        import subprocess  # noqa: PLC0415  # slow to import
-
-        from ..explore.determinism.confirm import fresh_environment  # noqa: PLC0415  # slow to import
-
         command = [sys.executable, "-P", "-m", "killpoint", *arguments]
         ended = subprocess.run(command, env=fresh_environment(seed), capture_output=True, text=True, check=False)  # noqa: S603
     except OSError as error:

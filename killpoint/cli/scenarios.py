@@ -8,6 +8,7 @@ from ..sim.scenario.hash_seed import require_hash_seed
 from ..sim.scenario.validation import first_scenario_problem
 from .arguments import VALID
 from .console import print_json, show, tell
+lazy from ..explore.marked.loading import read_machine_options
 
 __all__ = ["about", "find_test_options", "installed", "load_valid_scenario", "run"]
 
@@ -63,8 +64,6 @@ def find_test_options(reference: str) -> dict[str, object]:
     if ".py::" not in reference:
         return {}
     find_scenario(reference)  # it explains a test that cannot be loaded
-    from ..explore.marked.loading import read_machine_options  # noqa: PLC0415  # it needs pytest
-
     return read_machine_options(reference)
 
 

@@ -21,6 +21,7 @@ from .arguments import FAILED, UsageError
 from .console import ProgressLog, progress_bar, show
 from .heartbeat import Heartbeat
 from .interrupt import Interruptible, is_interrupted
+lazy from ..run import load
 
 __all__ = ["check_shrink_limit", "left", "run", "shrinker_with_progress"]
 
@@ -30,8 +31,6 @@ FEW = 6
 
 def run(options: Namespace) -> int:
     """Shrink the schedule, save it beside the file, and confirm it.  Ctrl-C and SIGTERM keep the smallest schedule so far."""
-    from ..run import load  # noqa: PLC0415  # slow to import, and `explore` and `crashes` use this module without it
-
     if not options.runs:
         raise UsageError("--runs 0 leaves nothing to try: give the number of runs, at least 1")
     if options.seconds is not None:

@@ -10,17 +10,16 @@ The error must have the path of the schedule in `path`.  It may have the scenari
 import sys
 from copy import copy
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
+lazy import pdb
 
 import pytest
 
 from ..errors import is_bad_input
-
-if TYPE_CHECKING:
-    import pdb
-
-    from ..debugging.debugger import Stop
-    from .marked_item import MarkedItem
+lazy from ..debugging.debugger import NoStopError, Stop, add_commands, stop_at_failure
+lazy from ..run import load
+lazy from ..sim.engines.debugging import ignoring_breakpoints
+lazy from .marked_item import MarkedItem
 
 _BUILT_IN = "pdbinvoke"
 """The name of the plugin with which pytest implements `--pdb`."""
@@ -49,8 +48,6 @@ class _HostPostMortem:
 
     def pytest_enter_pdb(self, pdb: pdb.Pdb) -> None:
         if self._stop is not None:
-            from ..debugging.debugger import add_commands  # noqa: PLC0415  # heavy
-
             add_commands(pdb, self._stop.world)
             pdb.message(self._stop.header)
 
@@ -62,9 +59,6 @@ class _HostPostMortem:
         path = getattr(error, "path", None)
         if not isinstance(path, Path | str) or not str(path).endswith(".json") or "killpoint.sim.session" not in sys.modules:
             return False
-        from ..debugging.debugger import NoStopError, stop_at_failure  # noqa: PLC0415  # heavy, like the next two
-        from ..run import load  # noqa: PLC0415
-        from ..sim.engines.debugging import ignoring_breakpoints  # noqa: PLC0415
 
         def interact(stop: Stop) -> None:
             in_host = copy(call)

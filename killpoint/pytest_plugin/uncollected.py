@@ -7,6 +7,8 @@ from typing import Any
 
 import pytest
 
+lazy from ..testing.errors import warn_without_failing
+
 
 def check_machine(collector: pytest.Module | pytest.Class, name: str, obj: Any) -> None:
     """Warn about a machine that has no test, and that its module does not use otherwise.
@@ -25,8 +27,6 @@ def check_machine(collector: pytest.Module | pytest.Class, name: str, obj: Any) 
         right = f"{name}Case = {name}.TestCase" if kind.is_stateful() else f"{name} = machine({kind.scenario.__name__}).TestCase"
         raise pytest.Collector.CollectError(f"{name} is a state machine, not a test: write {right}")
     if hasattr(kind, "scenario") and not kind.__subclasses__() and not _is_used(name, collector.path):
-        from ..testing.errors import warn_without_failing  # noqa: PLC0415  # projects without machines must not pay for it
-
         warn_without_failing(f"{collector.nodeid} has no test for the state machine {name}: add `Test{name} = {name}.TestCase`")
 
 

@@ -8,16 +8,14 @@ from functools import cache
 from html import escape
 from importlib.resources import files
 from re import sub
-from typing import TYPE_CHECKING
 
 import msgspec
+lazy import jinja2
+lazy from jinja2 import Environment
 
 from ..properties._secrets.masking import mask, mask_document
 from .formatting import clean, short
 from .json_text import encode_json
-
-if TYPE_CHECKING:
-    from jinja2 import Environment
 
 __all__ = ["asset", "document", "escape_html", "render_template", "wrap_in_iframe"]
 
@@ -36,8 +34,6 @@ def render_template(name: str, **context: object) -> str:
 
 @cache
 def _environment() -> Environment:
-    import jinja2  # noqa: PLC0415  # most commands write no page
-
     environment = jinja2.Environment(
         loader=jinja2.FunctionLoader(lambda name: files(__package__).joinpath("templates", name).read_text(encoding="utf-8")),
         autoescape=True,

@@ -8,6 +8,7 @@ from ..explore.support.options import current
 from ..sim.scenario import Scenario, ScenarioError
 from .run import Run
 from .run import load as load_schedule
+lazy from .search_results import SearchResults
 
 __all__ = ["load"]
 
@@ -35,8 +36,6 @@ def load(path: str | Path, scenario: type[Scenario] | None = None) -> Run | Any:
     if scenario is not None and not (isinstance(scenario, type) and issubclass(scenario, Scenario)):
         raise ScenarioError(f"load takes a Scenario class, not {scenario!r}; leave it out to use the file's own scenario or machine")
     if _is_database(Path(path)):
-        from .search_results import SearchResults  # noqa: PLC0415  # imports the search
-
         return SearchResults(Path(path), scenario)
     replayed = load_schedule(path, scenario)
     notes = current().notes  # the plugin must not report the file as unchecked

@@ -16,6 +16,7 @@ from ..sim import codec
 from ..sim.record import Record
 from ..sim.scenario import Scenario
 from ..sim.schedule import Schedule
+lazy from .hypothesis_adapter.examples import is_final_example
 
 __all__ = ["is_final_attempt", "save_script", "script_path"]
 
@@ -46,6 +47,4 @@ def is_final_attempt() -> bool:
     hypothesis = sys.modules.get("hypothesis")  # slow to import, and a script does not need it
     if hypothesis is None or not hypothesis.currently_in_test_context():
         return True
-    from .hypothesis_adapter.examples import is_final_example  # noqa: PLC0415
-
     return is_final_example()

@@ -3,6 +3,9 @@
 import json
 from collections.abc import Sequence
 
+lazy from ..report.doubts import list_replay
+lazy from ..sim.base.doubts import Doubt, Severity
+
 __all__ = ["Notes", "describe_explored", "escape_line", "list_doubts", "list_errors"]
 
 Notes = Sequence[tuple[str, dict[str, str]]]
@@ -74,9 +77,6 @@ def list_doubts(passed: Notes) -> list[str]:
     noted = [(nodeid, fields) for nodeid, notes in passed for fields in json.loads(notes.get("doubts", "[]"))]
     if not noted:
         return []
-    from ..report.doubts import list_replay  # noqa: PLC0415
-    from ..sim.base.doubts import Doubt, Severity  # noqa: PLC0415  # projects without Killpoint tests must not pay for it
-
     tests: dict[Doubt, list[tuple[str, str]]] = {}
     for nodeid, fields in noted:
         doubt = Doubt(fields["code"], Severity(fields["severity"]), fields["message"], fields["remedy"])

@@ -11,7 +11,8 @@ the order in which the nodes applied entries.  The past of a ledger is narrower 
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from itertools import pairwise
-from typing import TYPE_CHECKING
+
+lazy import networkx as nx
 
 from ...properties.graph import HistoryGraph, Node, TraceEventLike, events_of, history_graph
 from ...properties.graph_properties import GraphProperty, Violation
@@ -19,16 +20,11 @@ from ...properties.history import Event, Incident, Observe, Value
 from ...properties.judged import Judged
 from ...properties.verdict import Status, Verdict
 
-if TYPE_CHECKING:
-    import networkx as nx
-
 __all__ = ["RevocationIsFinal", "find_late_acceptances"]
 
 
 def find_late_acceptances(graph: HistoryGraph) -> Iterator[Violation]:
     """Yield a violation for each revoked key with a path from a revocation to an acceptance.  The graph must have events."""
-    import networkx as nx  # noqa: PLC0415  # half a second
-
     order = _build_apply_order(graph)
     acceptances = _group_by_key(graph, "accepted", 2)
     for key, revocations in _group_by_key(graph, "revoked", 0).items():
@@ -45,8 +41,6 @@ def find_late_acceptances(graph: HistoryGraph) -> Iterator[Violation]:
 
 def _build_apply_order(graph: HistoryGraph) -> nx.DiGraph[Node]:
     """Return the program order without restarts, in which all acceptances of one entry reach each other."""
-    import networkx as nx  # noqa: PLC0415  # half a second
-
     order: nx.DiGraph[Node] = nx.DiGraph()
     order.add_nodes_from(graph)
     for earlier, later, data in graph.edges(data=True):

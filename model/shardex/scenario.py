@@ -17,7 +17,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from importlib import import_module
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import Any, ClassVar
 
 import msgspec
 import trio
@@ -48,10 +48,11 @@ from .invariants import (
     starts,
 )
 from .settings import Config
-
-if TYPE_CHECKING:
-    from .index import Shardex
-    from .verification import Verification
+lazy from .creation import is_unused
+lazy from .index import Shardex
+lazy from .postings import Posting
+lazy from .recovery import CrashRecovery
+lazy from .verification import Verification, Verifier
 
 __all__ = ["LostFiles", "PlainlyOpened", "RottingDisk", "ShardexScenario"]
 
@@ -99,9 +100,6 @@ def observe_verification(host: Host, verify: Callable[[str], Verification | None
 
 def open_or_recover(host: Host, index_type: type[Shardex] | None, *, plainly: bool) -> Shardex:
     """Recover or create the index, and return it.  With `plainly`, try a plain open first."""
-    from .creation import is_unused  # noqa: PLC0415  # needs numpy, and listing the scenario must not
-    from .recovery import CrashRecovery  # noqa: PLC0415  # likewise
-
     sizes = {name: host.settings[name] for name in SIZES if name in host.settings}
     recovery = CrashRecovery("index", msgspec.structs.replace(SETTINGS, **sizes))
     recovery.index_type = index_type or recovery.index_type
@@ -185,8 +183,6 @@ async def serve(host: Host, index: Shardex, requests: Requests) -> bool:
 
 def answer(index: Shardex, request: Value) -> Value:
     """Execute one request and return the reply."""
-    from .postings import Posting  # noqa: PLC0415
-
     match request:
         case ("add" | "add_unsynced" as how, int(document), int(count), int(version)):
             name = f"document {document}".ljust(PADDING)
@@ -355,8 +351,6 @@ class LostFiles(ShardexScenario):
     @staticmethod
     def verify(directory: str) -> Verification:
         """Verify the index as `shardex verify` does."""
-        from .verification import Verifier  # noqa: PLC0415  # needs numpy
-
         return Verifier(directory).run()
 
 

@@ -27,6 +27,8 @@ from .grpc_server import CHUNK
 from .recovery import explain, has_store
 from .server import Service, listen, serve
 from .settings import SettingsError
+lazy from .backup import back_up
+lazy from .supervisor import supervise_command
 
 __all__ = ["BAD_INPUT", "live", "main"]
 
@@ -122,8 +124,6 @@ def main(arguments: Sequence[str] | None = None) -> int:
     if options.back_up is not None:
         return _back_up(settings, options.back_up)
     if options.supervise:
-        from .supervisor import supervise_command  # noqa: PLC0415  # the daemon itself does not need it
-
         command = [sys.executable, "-m", __spec__.name, "--until-stdin-ends"]
         return trio.run(supervise_command, command, options.restart_sec, options.memory_max, _log)
     return trio.run(_run_daemon, settings, options.until_stdin_ends)
@@ -156,8 +156,6 @@ async def _create_store(settings: Settings) -> None:
 
 
 def _back_up(settings: Settings, target: Path) -> int:
-    from .backup import back_up  # noqa: PLC0415  # the daemon itself does not need it
-
     if settings.use_memory:
         _log("STATEHOUSE_USE_MEMORY keeps nothing on disk, so there is nothing to back up: unset it")
         return BAD_INPUT

@@ -6,12 +6,9 @@ Scanning the installed packages takes tens of milliseconds, so callers do it onl
 import sys
 from collections.abc import Callable
 from functools import cache
-from typing import TYPE_CHECKING
+lazy from importlib.metadata import EntryPoint, entry_points
 
 from .phrases import escape_unprintable
-
-if TYPE_CHECKING:
-    from importlib.metadata import EntryPoint
 
 __all__ = ["PluginError", "PluginGroup", "list_entry_points"]
 
@@ -87,8 +84,6 @@ def list_entry_points(group: str) -> dict[str, list[EntryPoint]]:
 @cache
 def _scan_entry_points(group: str, _path: tuple[str, ...]) -> dict[str, list[EntryPoint]]:
     """Return a group's entry points by name.  `_path` makes a change of `sys.path` miss the cache."""
-    from importlib.metadata import entry_points  # noqa: PLC0415  # slow to import
-
     found: dict[str, list[EntryPoint]] = {}
     unique = {(point.name, point.value): point for point in entry_points(group=group)}
     for key in sorted(unique):

@@ -9,6 +9,7 @@ from ipaddress import IPv4Address, IPv6Address
 from pathlib import PosixPath, PurePosixPath
 from typing import Any, NamedTuple
 from uuid import UUID
+lazy from zoneinfo import ZoneInfo
 
 from msgspec import UNSET, UnsetType
 
@@ -87,8 +88,6 @@ def _parse_moment(kind: type[datetime | time], text: str) -> datetime | time:
     offset = moment.utcoffset()
     if offset is not None:
         return moment.replace(tzinfo=timezone(offset, name))
-    from zoneinfo import ZoneInfo  # noqa: PLC0415  # slow to import
-
     return moment.replace(tzinfo=ZoneInfo(name))
 
 

@@ -17,6 +17,7 @@ from ...sim.session import run
 from ..storage.doubt_files import DOUBT, encode_doubtful_run
 from ..support.catch_up import repeat_with_catch_up
 from .coverage import make_empty_tally
+lazy from ..marked.gaps import find_run_gaps
 
 __all__ = ["find_first_runs", "repeat_doubts", "repeat_saved_doubts"]
 
@@ -69,6 +70,4 @@ def _find_events(record: Record, alone: Counts, scenario: type[Scenario]) -> Ite
     yield from find_event_doubts(alone)
     if ".py::" not in record.schedule.scenario:
         return
-    from ..marked.gaps import find_run_gaps  # noqa: PLC0415  # only marked tests need that package
-
     yield from find_run_gaps(record, scenario)

@@ -5,6 +5,7 @@ from types import TracebackType
 from typing import Any, Self
 
 import trio
+lazy import anyio
 
 from ...sim.base.frames import list_stack
 from ...sim.engines import DelaySource, locate_innermost
@@ -85,8 +86,6 @@ class CancellableBlock:
 
 
 def _create_anyio_scope() -> object:
-    import anyio  # noqa: PLC0415  # only the tests that use it have it
-
     return anyio.CancelScope()
 
 

@@ -11,6 +11,7 @@ from ...sim.scenario import Scenario
 from ...sim.schedule import MachineSteps
 from ...sim.session import PLAYERS, Player
 from ..support.user_modules import module_of
+lazy from .loading import load_test_machine
 
 
 def load_machine(saved: MachineSteps, reference: str, *, may_run_test: bool = True) -> type[Scenario] | None:
@@ -31,8 +32,6 @@ def load_machine(saved: MachineSteps, reference: str, *, may_run_test: bool = Tr
             module, _, name = reference.rpartition(":")
             player = getattr(module_of(module), name)._kp_make_source()
         elif needs_test:
-            from .loading import load_test_machine  # noqa: PLC0415  # it needs pytest
-
             player = load_test_machine(reference, saved.name, saved.position)
     except Exception as error:  # noqa: BLE001  # importing runs the user's code
         problem = f"the machine {saved.reference} cannot be loaded: {describe_user_error(error)}"

@@ -18,6 +18,7 @@ from functools import cache
 from hashlib import sha256
 from importlib.machinery import PathFinder
 from pathlib import Path
+lazy from importlib.metadata import PackageNotFoundError, version
 
 import msgspec
 
@@ -301,8 +302,6 @@ def _digest_package(name: str) -> str:
 
 @cache
 def _find_version(package: str) -> str:
-    from importlib.metadata import PackageNotFoundError, version  # noqa: PLC0415  # slow to import
-
     with suppress(PackageNotFoundError, ValueError):
         return version(package)
     return ""

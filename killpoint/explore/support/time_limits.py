@@ -14,10 +14,10 @@ import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple, Self
+from typing import NamedTuple, Self
 
-if TYPE_CHECKING:
-    from ...sim.scenario import Scenario
+lazy from ...sim.processes import find_process_hosts
+lazy from ...sim.scenario import Scenario
 
 __all__ = ["CAP", "TimeLimit", "call_when_reached", "count_as_worker", "running_workers"]
 
@@ -48,8 +48,6 @@ class TimeLimit:
     @classmethod
     def by_default(cls, seconds: float, scenario: type[Scenario]) -> Self:
         """Start a limit that the user has not chosen, for runs of a scenario."""
-        from ...sim.processes import find_process_hosts  # noqa: PLC0415  # `killpoint check` must run where the simulator cannot
-
         return cls(seconds, counts_cpu=not find_process_hosts(scenario))
 
     def start_another(self, seconds: float) -> TimeLimit:

@@ -2,22 +2,18 @@
 
 from collections import defaultdict
 from collections.abc import Iterable
-from typing import TYPE_CHECKING
+
+lazy import networkx as nx
 
 from ...sim.recording.trace import TraceEvent
 from ..formatting import clean
 from .story import Story
-
-if TYPE_CHECKING:
-    import networkx as nx
 
 __all__ = ["build_story_graph"]
 
 
 def build_story_graph(story: Story, trace: Iterable[TraceEvent]) -> nx.MultiDiGraph[int]:
     """Return a graph of the row numbers, without the edges that others imply.  Cost: one pass over the trace."""
-    import networkx as nx  # noqa: PLC0415  # half a second
-
     graph: nx.MultiDiGraph[int] = nx.MultiDiGraph()
     for number, row in enumerate(story.rows, 1):
         texts = {"host": row.host, "kind": row.kind, "reaction": row.reaction, "text": row.summarize(), "source": row.locate()}

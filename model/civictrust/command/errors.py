@@ -5,6 +5,11 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+lazy from ....real.service.client import RefusedError
+lazy from ....real.service.lifecycle import ServiceError
+lazy from ...wal import WalCorruptionError
+lazy from ..store import StoreCorruptionError
+
 __all__ = ["BadInputError", "UnhealthyError", "UnknownOutcomeError", "describe_expected_error", "name_folder_in_errors", "unknown"]
 
 
@@ -27,11 +32,6 @@ def unknown(error: BaseException) -> bool:
 
 def describe_expected_error(error: BaseException) -> str | None:
     """Return the message for an expected error, or None for a bug that should show its traceback."""
-    from ....real.service.client import RefusedError  # noqa: PLC0415  # commands that need no network do not load it
-    from ....real.service.lifecycle import ServiceError  # noqa: PLC0415
-    from ...wal import WalCorruptionError  # noqa: PLC0415
-    from ..store import StoreCorruptionError  # noqa: PLC0415
-
     leaf = _unwrap_exception_group(error)
     expected = (BadInputError, UnknownOutcomeError, RefusedError, ServiceError, StoreCorruptionError, UnhealthyError, WalCorruptionError)
     if isinstance(leaf, expected):

@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from ....properties._support.output_encoding import escape_unencodable
 from ..names import escape
 from .arguments import BAD_INPUT, INTERRUPTED, parse
+lazy from ...wal.ordinary import CAN_LOCK
 
 __all__ = ["main"]
 
@@ -23,8 +24,6 @@ def main(arguments: Sequence[str] | None = None) -> int:
         options = parse(arguments)
     except SystemExit as ended:  # argparse: help was shown, or the usage was wrong
         return int(ended.code or 0)
-    from ...wal.ordinary import CAN_LOCK  # noqa: PLC0415  # `--help` does not need it
-
     if not CAN_LOCK:
         return _print_error("this system has no POSIX file locks, which an index needs: run it on Linux, or in WSL on Windows")
     try:

@@ -16,12 +16,14 @@ from collections.abc import Sequence
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
+lazy import numpy as np
+
 from ...history import Operation
 from ...specification import Specification
 from ..transitions import TransitionTable, enumerate_states
 from ..window import Window
 
-if TYPE_CHECKING:
+if TYPE_CHECKING:  # only `load` may import it
     from . import search as kernel
 
 __all__ = ["LONG", "Compiled", "load", "start_compiled_search"]
@@ -91,8 +93,6 @@ class Compiled:
 
 
 def _build_tables(code: Any, window: Window, steps: TransitionTable, goal: int, limits: tuple[int, int]) -> kernel.Tables:
-    import numpy as np  # noqa: PLC0415  # only the compiled search needs numpy
-
     def to_int64_table(values: Sequence[Any], width: int = 0) -> Any:
         return np.array(values, np.int64).reshape((len(values), width) if width else len(values))
 
@@ -151,8 +151,6 @@ def _concatenate_lists(lists: Sequence[Sequence[Any]]) -> tuple[list[Any], list[
 
 
 def _allocate_memory(code: Any, tables: kernel.Tables, remembered: int) -> kernel.SearchArrays:
-    import numpy as np  # noqa: PLC0415
-
     states, witnesses = tables.following.shape[1], int(tables.limits[2])
     returns, depth = len(tables.returns) - 1, len(tables.operations) + 1
     size = tables.pending.shape[1] - 2
@@ -176,8 +174,6 @@ def _allocate_memory(code: Any, tables: kernel.Tables, remembered: int) -> kerne
 
 def _grow_memory(code: Any, memory: kernel.SearchArrays) -> kernel.SearchArrays:
     """Return the search memory with each full table doubled in size."""
-    import numpy as np  # noqa: PLC0415
-
     if 2 * memory.registers[code.FAILURES] >= len(memory.table):
         memory = memory._replace(table=code.grown(memory.table))
     if memory.registers[code.SETS] >= len(memory.sets) > 0:

@@ -10,6 +10,7 @@ import traceback
 from collections.abc import Callable
 from itertools import takewhile
 from typing import Any
+lazy import resource
 
 from .watching import find_package, locate_caller
 
@@ -27,8 +28,6 @@ _EFFECTS = {
 
 def call_guarded[Result](function: Callable[[], Result]) -> tuple[Result | None, str]:
     """Return the result of a function, and its first effect outside the process with the line, or an empty string.  Refuse each effect."""
-    import resource  # noqa: PLC0415  # only a platform with `fork` has it
-
     effects: list[str] = []
 
     def note(effect: str) -> None:

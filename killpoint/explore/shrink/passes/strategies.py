@@ -9,6 +9,8 @@ from random import Random
 from typing import Any
 
 from msgspec.structs import replace
+lazy from hypothesis import Phase, Verbosity, find, settings
+lazy from hypothesis.errors import HypothesisException
 
 from ....properties.history import Value
 from ....properties.values.encoding import to_canonical_text
@@ -72,9 +74,6 @@ def _try_value(runner: CandidateRunner, strategy: object, old: Value, new: Value
 
 def _find_simplest(strategy: Any, attempt: Callable[[Value], Record | None]) -> Record | None:
     """Return the run with the simplest failing value that Hypothesis finds, or None."""
-    from hypothesis import Phase, Verbosity, find, settings  # noqa: PLC0415  # slow to import
-    from hypothesis.errors import HypothesisException  # noqa: PLC0415
-
     register_generator()
     records: dict[str, Record | None] = {}
 

@@ -13,6 +13,7 @@ from ..runs.core import MachineCore
 from ..runs.own_scenario import find_kind, may_choose_scenario
 from ..search.config import NO_SETTINGS
 from .misplaced import refuse_misplaced_checks
+lazy from .case import run_machine
 
 __all__ = ["MachineTestCase"]
 
@@ -27,8 +28,6 @@ class MachineTestCase(unittest.TestCase):
 
     def runTest(self) -> None:  # noqa: N802  # unittest's name
         """Fail with one short error if a property, rule or invariant fails in any run, or if no operation ever succeeds."""
-        from .case import run_machine  # noqa: PLC0415  # a replay imports the machine's file, but needs no search
-
         kind, options = self.killpoint_machine, current()
         source = MachineSource(kind, kind, options.node)
         if may_choose_scenario(kind):

@@ -20,6 +20,7 @@ from ..replays.source import MachineSource
 from ..runs.core import MachineCore
 from ..runs.members import is_users
 from ..runs.own_scenario import find_kind
+lazy from .case import run_machine
 
 __all__ = ["offer_machine"]
 
@@ -80,8 +81,6 @@ def _run_test(test: Callable[[], None], factory: Any, given: settings | None) ->
 
 
 def _run_machine(kind: type[MachineCore], factory: Any, spare: MachineCore | None, chosen: settings) -> None:
-    from .case import run_machine  # noqa: PLC0415  # a replay imports the machine's file, but needs no search
-
     options = current()
     # The plugin learns only now which saved files this test replays.
     known = json.loads(options.notes.get("explored", "[]"))
