@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, overload
 
 from .properties._secrets.masking import mask
 from .properties.history import Value, render
-from .report.formatting import clean
+lazy from .report.formatting import clean
 
 if TYPE_CHECKING:
     from pandas import DataFrame  # type: ignore[import-untyped, import-not-found, unused-ignore]  # optional

@@ -27,10 +27,10 @@ from typing import Literal
 
 lazy import networkx as nx
 
-from ._support.unmasked_files import write_unmasked
-from .graph_events import TraceEventLike, describe_event, history_events
 from .history import History, Operation, Value
 from .values.nan import equate_nan
+lazy from ._support.unmasked_files import write_unmasked
+lazy from .graph_events import TraceEventLike, describe_event, history_events
 lazy from .graph_export import ExportableGraph, graphml
 lazy from .verdict import Verdict
 

@@ -12,8 +12,8 @@ from typing import Any
 import networkx as nx
 
 from ._support.phrases import escape_unprintable
-from .graph_events import describe_event
 from .history import Operation, render
+lazy from .graph_events import describe_event
 
 __all__ = ["ExportableGraph", "graphml"]
 

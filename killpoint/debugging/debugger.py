@@ -32,7 +32,7 @@ from ..sim.rerun import Observer, rerun
 from ..sim.scenario import Scenario
 from ..sim.threaded import RealCarrier
 from ..sim.world import World
-from .moment import short_path
+lazy from .moment import short_path
 
 __all__ = [
     "NoStopError",

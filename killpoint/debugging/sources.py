@@ -5,7 +5,6 @@ from functools import cached_property
 
 from msgspec.structs import astuple
 
-from ..report.failures.story import SourceLine
 from ..sim.base.run_options import UNPROBED
 from ..sim.engines.debugging import ignoring_breakpoints
 from ..sim.engines.stacks import running_stack
@@ -14,6 +13,7 @@ from ..sim.recording.trace import TraceEvent
 from ..sim.rerun import Observer, describe_mismatch, rerun
 from ..sim.scenario import Scenario
 from ..sim.world import World
+lazy from ..report.failures.story import SourceLine
 
 __all__ = ["NOT_REPEATED", "RunEvent", "attach_sources"]
 

@@ -2,13 +2,13 @@
 
 from pathlib import Path
 
-from ..report.cells import find_redefinition
 from ..sim import codec
 from ..sim.codec import Filed
 from ..sim.scenario import Scenario
 from .catalog import UnknownScenarioError, find_scenario
-from .marked.machines import load_machine
 from .support.import_path import restore_import_path
+lazy from ..report.cells import find_redefinition
+lazy from .marked.machines import load_machine
 
 __all__ = ["read", "reference_from", "scenario_of"]
 

@@ -7,7 +7,7 @@ import shlex
 import sys
 from pathlib import Path
 
-from .cells import is_interactive
+lazy from .cells import is_interactive
 
 __all__ = ["format_ask", "format_look", "format_replay", "format_shrink", "name_full_log", "name_shrink", "name_verbose"]
 

@@ -6,7 +6,7 @@ from ..properties._support.phrases import join_first
 from ..properties.history import Operation, Outcome
 from ..sim.base.doubts import Doubt, Severity
 from ..sim.record import HandledError, Handling, Record
-from .formatting import clean, format_count
+lazy from .formatting import clean, format_count
 
 __all__ = [
     "count_errors",

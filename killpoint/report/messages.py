@@ -30,8 +30,8 @@ from ..sim.recording.trace import ServerSegment, TraceEvent
 from ..sim.schedule import MessageNoise, Override
 from .formatting import NAMELESS, clean, duration, message_name, value_text
 from .hosts import TERMS
-from .payloads import Payload
 from .segments import is_bare, read_messages, segment_of
+lazy from .payloads import Payload
 
 __all__ = ["Arrow", "arrows", "find_overridden_sends", "message_types"]
 

@@ -6,7 +6,7 @@ from typing import NamedTuple
 from ..properties._secrets.masking import mask_fragment
 from ..properties.history import Value
 from ..sim.recording.trace import TRACED_BYTES, ServerSegment, TlsControl, TracedSegment, TraceEvent
-from .payloads import Payload, read_payload
+lazy from .payloads import Payload, read_payload
 
 __all__ = ["SegmentLabel", "carries_data", "is_bare", "label_segment", "read_messages", "segment_of"]
 

@@ -4,7 +4,7 @@ from collections.abc import Collection
 
 from ..sim.base.doubts import Doubt, Severity
 from ..sim.record import Obstacle, Record, Unreached
-from .formatting import clean, format_count
+lazy from .formatting import clean, format_count
 
 __all__ = ["find_unreached_doubts", "unreached_lines"]
 

@@ -3,12 +3,12 @@
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-from ..debugging.moment import FileState, HostState, Moment, UnknownHostError
 from ..explore.references import read as read
 from ..explore.references import reference_from as reference_from
 from ..explore.references import scenario_of as scenario_of
 from .run import Run, load
-from .times import end_of, parse_time
+lazy from ..debugging.moment import FileState, HostState, Moment, UnknownHostError
+lazy from .times import end_of, parse_time
 
 if TYPE_CHECKING:
     from .search_results import SearchResults

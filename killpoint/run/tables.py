@@ -5,11 +5,11 @@ from collections.abc import Mapping
 from ..debugging.sources import RunEvent
 from ..properties.history import History, Outcome, Value
 from ..properties.verdict import Verdict
-from ..report.formatting import event_text
 from ..report.text import operations_table
 from ..sim.record import ENDED, Record
 from ..sim.schedule import Call, Inject
 from ..tables import Table, TupleTable
+lazy from ..report.formatting import event_text
 
 __all__ = ["FAULTS", "OPERATIONS", "SKIPPED", "Trace", "Verdicts", "fault_table", "operation_table", "skipped_table"]
 

@@ -18,11 +18,11 @@ from typing import cast
 from msgspec.structs import replace
 
 from ..history import Operation, Value
-from ..models.plain.results import list_leaves
 from ..specification import Refusal, Specification
-from .direct_orders import state_after
 from .search import LinearizationSearch
 from .suffix_model import find_plain_model
+lazy from ..models.plain.results import list_leaves
+lazy from .direct_orders import state_after
 
 __all__ = ["FEW_LOST", "GUESSES", "find_likely_order"]
 

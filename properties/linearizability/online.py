@@ -28,10 +28,10 @@ from ..history import INFO, OK, Complete, Invoke, Operation, operation_of
 from ..models.plain.model import RUN_STEPS, PlainModel
 from ..models.user_model import is_user_written, validate_call
 from ..specification import Refusal, Specification, State, call_from_tuple, call_of, unknown_of
-from .direct_orders import state_after
 from .likely_orders import FEW_LOST, find_likely_order
 from .search import LinearizationSearch
 from .suffix_model import SuffixModel
+lazy from .direct_orders import state_after
 
 __all__ = ["ALIVE", "OnlineLinearization", "WitnessStatus"]
 

@@ -18,11 +18,11 @@ from contextlib import suppress
 from msgspec.structs import replace
 
 from ..history import FAIL, INFO, Complete, Operation, render
-from ..models.plain.calls import ANY_REJECTION, list_rejection_names, name_error, read_error
-from ..models.plain.exceptions import names_an_error
 from ..models.plain.model import Mode, PlainModel
 from ..specification import SpecificationError
-from .plain_faults import run_call
+lazy from ..models.plain.calls import ANY_REJECTION, list_rejection_names, name_error, read_error
+lazy from ..models.plain.exceptions import names_an_error
+lazy from .plain_faults import run_call
 
 __all__ = ["describe_unchecked", "find_rejection_doubt", "learn_rejections", "list_unchecked", "name_lost_rejection", "read_fault_errors"]
 

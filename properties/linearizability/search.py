@@ -38,9 +38,9 @@ from operator import attrgetter
 
 from ..history import Operation
 from ..specification import Refusal, Specification, State, call_of
-from .compiled.loader import LONG, Compiled, start_compiled_search
 from .transitions import TransitionTable
 from .window import Candidate, Window
+lazy from .compiled.loader import LONG, Compiled, start_compiled_search
 
 __all__ = ["CacheLimit", "LinearizationSearch", "PartialLinearization", "ReplayError"]
 

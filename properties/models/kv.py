@@ -17,7 +17,7 @@ from ..specification import (
     call_of,
 )
 from .attempts import Lock
-from .string_states import Prefixes, is_missed_delete
+lazy from .string_states import Prefixes, is_missed_delete
 
 __all__ = ["KeyValue", "Mutex", "settle_absence"]
 

@@ -22,21 +22,21 @@ from ...properties._support.signatures import read_parameters
 from ...properties.history import Event, Observe
 from ...properties.judged import Judged
 from ...properties.verdict import Monitor, Property, Status, Verdict
-from ...report.json_text import escape_surrogates
 from ...sim import faults
 from ...sim.base.exit_status import is_success
 from ...sim.base.frames import innermost_user_frame
 from ...sim.scenario import Scenario, ScenarioHooks
 from ...sim.schedule import Schedule
 from ...sim.threaded import calling_thread
-from ..support.errors import NemesisRefusedError
-from ..support.reasons import CheckEvidence, pattern_of
 from ..support.user_modules import put_first
-from .imports import script_imports
-from .process_script import ScriptProcess
 from .script_engine import advance_while, async_functions, join_threads, uses_asyncio
-from .script_module import ScriptModule
 from .script_schedules import ENDED, draw_schedule, find_points
+lazy from ...report.json_text import escape_surrogates
+lazy from ..support.errors import NemesisRefusedError
+lazy from ..support.reasons import CheckEvidence, pattern_of
+lazy from .imports import script_imports
+lazy from .process_script import ScriptProcess
+lazy from .script_module import ScriptModule
 
 if TYPE_CHECKING:
     from ...sim.machine import SimHost

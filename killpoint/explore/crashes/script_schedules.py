@@ -15,9 +15,9 @@ from ...sim.faults import Kill, PowerLoss
 from ...sim.noise import keyed_integer
 from ...sim.scenario import Scenario
 from ...sim.schedule import QUORUM_SAFE, UPTIME, Boundary, Inject, Schedule
-from ..crash_points.points import Point
-from .baseline import BaselineRun
 from .script_engine import MAX_EVENTS
+lazy from ..crash_points.points import Point
+lazy from .baseline import BaselineRun
 
 if TYPE_CHECKING:
     from ...sim.machine import Machine

@@ -15,11 +15,11 @@ from ...sim.record import Record
 from ...sim.rerun import describe_mismatch, rerun
 from ...sim.scenario import Scenario
 from ..support.time_limits import TimeLimit
-from .files import compare
-from .observer import CrashObserver, ObservedCrash, ObservedDiskOperation
-from .partial import partial_updates
-from .syncs import missing_syncs
-from .trials import CrashTrials, OutOfRunsError
+lazy from .files import compare
+lazy from .observer import CrashObserver, ObservedCrash, ObservedDiskOperation
+lazy from .partial import partial_updates
+lazy from .syncs import missing_syncs
+lazy from .trials import CrashTrials, OutOfRunsError
 
 __all__ = ["LIMIT", "explain_crashes", "has_crashed_disk"]
 

@@ -22,7 +22,7 @@ from ...sim.record import Record, is_stall
 from ...sim.scenario import Scenario
 from ...sim.schedule import EXT4, Schedule
 from ...sim.session import open_session
-from ..support.reasons import same_reason
+lazy from ..support.reasons import same_reason
 
 if TYPE_CHECKING:
     from ...sim.machine import Machine

@@ -5,7 +5,7 @@ from ...properties.invariants.safety import HANGS
 from ...report.formatting import clean
 from ...sim.record import Record
 from ...sim.scenario import Scenario
-from ..inspection.cost import list_apps
+lazy from ..inspection.cost import list_apps
 
 __all__ = ["is_failed_start", "list_crash_cause"]
 

@@ -9,13 +9,13 @@ from ...properties._secrets.masking import LONGEST_SECRET, mask, mask_bytes
 from ...properties.rendering import render
 from ...report.answers.rows import TrafficRow
 from ...report.formatting import describe_loss
-from ...report.payloads import read_payload, strip_interim
 from ...report.segments import label_segment, segment_of
 from ...report.wire.connections import Connection, read_connections
 from ...report.wire.http import read_http_body
-from ...report.wire.text import HIDDEN
 from ...sim.recording.trace import ServerSegment, TraceEvent
 from .table.transfers import Transfer
+lazy from ...report.payloads import read_payload, strip_interim
+lazy from ...report.wire.text import HIDDEN
 
 __all__ = ["Burst", "TransferDecoder", "find_bursts_to_record"]
 

@@ -16,7 +16,7 @@ from ...sim.scenario.validation import first_scenario_problem
 from ...sim.schedule import Call
 from ...sim.session import Session
 from ...sim.state import is_library
-from .arguments import draw_value
+lazy from .arguments import draw_value
 
 __all__ = ["find_reloaded", "suspect_packages"]
 

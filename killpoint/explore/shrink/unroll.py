@@ -5,7 +5,7 @@ from ...sim.scenario import Scenario
 from ...sim.scenario.keys import name_arguments
 from ...sim.schedule import Action, Call, Load, Schedule, find_last_time
 from ...sim.session import LINGER
-from .simplify import time_of
+lazy from .simplify import time_of
 
 __all__ = ["find_recovery_time", "list_started", "unroll_all"]
 

@@ -7,7 +7,6 @@ that were injected, the digest of the scenario's source files, and the version o
 
 from collections import Counter
 
-from ...report.formatting import clean, idle_text
 from ...report.text import action_text
 from ...sim import codec
 from ...sim.codec import Filed
@@ -16,6 +15,7 @@ from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ...sim.schedule import Inject, MessageNoise, TcpNoise
 from ...sim.session import run
+lazy from ...report.formatting import clean, idle_text
 
 __all__ = ["describe_moves", "has_code_changed", "list_server_changes", "stale_warning", "strike_notes", "variant_warning"]
 

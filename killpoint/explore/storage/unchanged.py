@@ -24,7 +24,6 @@ import msgspec
 
 from ...properties._secrets.secret_patterns import find_in_text, is_secret_setting
 from ...properties.verdict import Status
-from ...report.formatting import clean
 from ...sim import codec
 from ...sim.base.doubts import Doubt, Severity, list_waived
 from ...sim.base.opened_files import OPENED
@@ -34,10 +33,11 @@ from ...sim.scenario import Scenario
 from ...sim.scenario.hash_seed import OWN_SEED
 from ...sim.state.packages import is_library, is_user_module
 from ...sim.trials.inputs import is_program_file, list_inputs, list_module_files, list_roots
-from ..support.hash_seeds import HASH_SEED, parse_hash_seed
 from ..support.local_records import load_record, store_record
 from ..support.sources import digest_file, is_project_module, locate_file, name_file
 from .stale import has_code_changed, list_server_changes
+lazy from ...report.formatting import clean
+lazy from ..support.hash_seeds import HASH_SEED, parse_hash_seed
 
 __all__ = ["list_changed_inputs", "list_replay_doubts", "note_inputs"]
 

@@ -12,13 +12,13 @@ from typing import NamedTuple
 from ...properties._support.atomic_write import write_atomically
 from ...properties.history import History
 from ...report.commands import format_replay
-from ...report.formatting import clean
 from ...sim.record import LogLine, Record, Statistics
 from ...sim.scenario import Scenario
 from ...sim.schedule import Schedule
 from ...sim.session import Session
-from .schedule_files import encode_run, file_name
-from .secret_check import refuse_secrets
+lazy from ...report.formatting import clean
+lazy from .schedule_files import encode_run, file_name
+lazy from .secret_check import refuse_secrets
 
 __all__ = ["SavedRun", "UnfinishedRun", "attach_unfinished", "detach_unfinished", "encode_unfinished", "find_unfinished", "save_unfinished"]
 

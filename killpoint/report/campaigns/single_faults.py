@@ -5,7 +5,7 @@ from collections.abc import Sequence
 import msgspec
 
 from ...sim.record import SingleFault
-from ..formatting import clean
+lazy from ..formatting import clean
 
 __all__ = ["SingleFaultCounts", "name_first"]
 

@@ -1,10 +1,10 @@
 """The notes that end the report of a run, on the terminal, in JSON and on the page.  Each needs only the run's record."""
 
 from ...sim.record import Handling, Record
-from ..formatting import clean, clean_rows, seconds
 from ..handled import difference_lines, file_lines, rejection_lines, tail_lines, unanswered_lines
 from ..unreached import unreached_lines
-from ..verdicts import indent_lines
+lazy from ..formatting import clean, clean_rows, seconds
+lazy from ..verdicts import indent_lines
 
 __all__ = ["logged_error_lines", "note_lines"]
 

@@ -13,8 +13,8 @@ from ..formatting import call_text, clean
 from ..text import explain_process_names
 from ..verdicts import indent_lines, list_evidence_rows, verdict_lines
 from .fitting import abridge_line, fit_evidence, fit_lines, fit_stacks, wrap_lines
-from .races import Interleaving, Interruption, RaceLine, RaceReport, race_report_lines
 from .tracebacks import find_own_frame, read_crash_frames
+lazy from .races import Interleaving, Interruption, RaceLine, RaceReport, race_report_lines
 
 __all__ = ["fit_races", "fit_violation"]
 

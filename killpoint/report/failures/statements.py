@@ -6,7 +6,7 @@ import msgspec
 
 from ...properties._support.phrases import join_with_and
 from ..formatting import clean, seconds
-from ..page import escape_html
+lazy from ..page import escape_html
 
 __all__ = ["Mark", "RowKind", "StatementReport", "StatementRow", "statement_report_html", "statement_report_lines"]
 

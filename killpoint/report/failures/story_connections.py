@@ -13,9 +13,9 @@ from typing import Literal, NamedTuple
 
 from ...sim.recording.trace import ServerSegment, TracedEnding, TracedSegment, TraceEvent
 from ..formatting import CONNECTION_FAULTS, duration, format_count, seconds, short, value_text
-from ..payloads import read_payload
 from ..segments import label_segment, segment_of
 from .story import StoryRow
+lazy from ..payloads import read_payload
 
 __all__ = ["ConnectionRow", "describe_connections", "describe_message", "drop_wake_ups"]
 

@@ -18,14 +18,14 @@
 | `http.py` | pair HTTP requests with their responses |
 """
 
-from .excerpt import Entry
-from .following import follow_value
-from .http import HttpRequest, read_http_requests
 from .labels import label_server_traffic
-from .locks import LOCK_NAME, HeldLock, find_held_locks
-from .routine import mark_routine
-from .table import build_statement_report, list_entries
-from .text import decode_base64_json
+lazy from .excerpt import Entry
+lazy from .following import follow_value
+lazy from .http import HttpRequest, read_http_requests
+lazy from .locks import LOCK_NAME, HeldLock, find_held_locks
+lazy from .routine import mark_routine
+lazy from .table import build_statement_report, list_entries
+lazy from .text import decode_base64_json
 
 __all__ = [
     "LOCK_NAME",

@@ -9,11 +9,11 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from ...sim.recording.trace import ServerSegment, TraceEvent
-from .exchanges import Decoder, Exchange, Span
-from .peers import classify_peer_traffic
-from .postgres import PostgresDecoder
-from .redis import RedisDecoder
-from .redis_peers import BusDecoder
+lazy from .exchanges import Decoder, Exchange, Span
+lazy from .peers import classify_peer_traffic
+lazy from .postgres import PostgresDecoder
+lazy from .redis import RedisDecoder
+lazy from .redis_peers import BusDecoder
 
 __all__ = ["Connection", "read_connections"]
 

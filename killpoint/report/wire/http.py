@@ -9,7 +9,7 @@ from urllib.parse import unquote
 
 from ...properties._secrets.masking import mask
 from ...sim.recording.trace import TRACED_BYTES, ServerSegment, TracedSegment, TraceEvent
-from ..payloads import strip_interim
+lazy from ..payloads import strip_interim
 
 __all__ = ["HttpRequest", "read_http_body", "read_http_requests"]
 

@@ -12,7 +12,7 @@ from ..text import action_text, sites_text
 from .connections import Connection
 from .excerpt import Entry
 from .exchanges import Exchange
-from .text import NAME_WIDTH, TEXT_WIDTH
+lazy from .text import NAME_WIDTH, TEXT_WIDTH
 
 __all__ = ["list_failed_connections", "list_faults", "list_role_changes"]
 

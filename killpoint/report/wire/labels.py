@@ -7,10 +7,10 @@ from msgspec.structs import replace
 
 from ...sim.recording.trace import ServerSegment, TraceEvent
 from .connections import Connection, read_connections
-from .exchanges import Exchange
-from .suspensions import describe_suspension
-from .text import abbreviate
-from .waits import describe_wait, infer_waits
+lazy from .exchanges import Exchange
+lazy from .suspensions import describe_suspension
+lazy from .text import abbreviate
+lazy from .waits import describe_wait, infer_waits
 
 __all__ = ["label_server_traffic"]
 

@@ -15,11 +15,11 @@ from .connections import Connection, read_connections
 from .excerpt import Entry, choose_rows
 from .exchanges import Exchange
 from .incidents import list_failed_connections, list_faults, list_role_changes
-from .peers import changes_role
-from .routine import mark_routine
 from .suspensions import describe_suspension, measure_suspensions
-from .text import BRIEF_WIDTH, NAME_WIDTH, TEXT_WIDTH, reveal_value
 from .waits import describe_wait, infer_waits
+lazy from .peers import changes_role
+lazy from .routine import mark_routine
+lazy from .text import BRIEF_WIDTH, NAME_WIDTH, TEXT_WIDTH, reveal_value
 
 __all__ = ["USUAL_ROWS", "build_statement_report", "list_entries"]
 

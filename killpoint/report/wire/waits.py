@@ -14,8 +14,8 @@ from ...sim.recording.trace import TraceEvent
 from ..formatting import duration
 from .connections import Connection
 from .exchanges import Exchange, Wait, WaitReason
-from .sql import controls_transaction
 from .suspensions import assign_suspensions, find_overlaps, measure_suspensions
+lazy from .sql import controls_transaction
 
 __all__ = ["describe_wait", "infer_waits"]
 

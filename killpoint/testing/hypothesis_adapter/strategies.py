@@ -5,7 +5,7 @@ from typing import Any
 
 from hypothesis.strategies import SearchStrategy
 
-from .internals import (
+lazy from .internals import (
     Function,
 )
 

@@ -6,20 +6,20 @@ from typing import ClassVar
 from hypothesis import strategies as st
 from hypothesis.stateful import initialize, rule
 
-from ...explore.generate import Generated, check_nemesis
-from ...explore.nemeses.base import NemesisLike
-from ...explore.nemeses.context import find_contract
 from ...report.campaigns.stats import Tally
-from ...report.formatting import format_count
 from ...sim.scenario import Scenario
-from ..cluster import Cluster
-from ..errors import NotDeterministicError, NothingSucceededError, PropertyFailedError
-from ..hypothesis_adapter.internals import require_internals
 from ..hypothesis_adapter.rules import is_rule_or_invariant, run_invariants
-from ..schedule_strategy import GeneratedSchedules
 from .base_machine import BaseMachine
-from .runs.following import Follower
 from .runs.members import list_member_names
+lazy from ...explore.generate import Generated, check_nemesis
+lazy from ...explore.nemeses.base import NemesisLike
+lazy from ...explore.nemeses.context import find_contract
+lazy from ...report.formatting import format_count
+lazy from ..cluster import Cluster
+lazy from ..errors import NotDeterministicError, NothingSucceededError, PropertyFailedError
+lazy from ..hypothesis_adapter.internals import require_internals
+lazy from ..schedule_strategy import GeneratedSchedules
+lazy from .runs.following import Follower
 
 __all__ = ["BaseMachine", "NotDeterministicError", "NothingSucceededError", "PropertyFailedError", "ScenarioMachine", "machine"]
 

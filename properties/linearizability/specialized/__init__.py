@@ -20,12 +20,12 @@ from ...models.independent import Independent, operations_by_key
 from ...models.registers import CasRegister, Register
 from ...registry import BUILT_IN
 from ...specification import Specification, overridden
-from ..compiled.loader import load
 from ..search import PartialLinearization
-from . import cas_register as cas_checker
 from .register import conflict as zones_conflict
 from .result import NONE, Conflict
-from .unwritten_values import find_unwritten_value
+lazy from ..compiled.loader import load
+lazy from . import cas_register as cas_checker
+lazy from .unwritten_values import find_unwritten_value
 
 __all__ = ["Conflict", "conflict", "method"]
 

@@ -28,11 +28,11 @@ from itertools import accumulate
 
 from ...history import Operation, render
 from ...models.queues import FifoQueue
-from . import queue_matching as pairs
-from .repeated_values import refute_by_projection
 from .result import NEVER, NONE, Conflict
-from .value_intervals import Lifetimes, empty_conflict, lifetimes
-from .value_projection import are_container_operations
+lazy from . import queue_matching as pairs
+lazy from .repeated_values import refute_by_projection
+lazy from .value_intervals import Lifetimes, empty_conflict, lifetimes
+lazy from .value_projection import are_container_operations
 
 __all__ = ["conflict"]
 

@@ -40,9 +40,9 @@ from itertools import chain, islice
 
 from ...history import Operation, Value
 from ...models.kv import KeyValue
-from .kv_projection import SHORT, KeyConflictBuilder, split_into_writes
 from .register import Zones, overlap
 from .result import NEVER, NONE, Conflict
+lazy from .kv_projection import SHORT, KeyConflictBuilder, split_into_writes
 
 __all__ = ["conflict"]
 

@@ -24,9 +24,9 @@ from typing import Any
 
 from ...history import Operation, render
 from ...models.queues import PriorityQueue
-from .repeated_values import refute_by_projection
 from .result import NONE, Conflict
-from .value_intervals import Lifetimes, empty_conflict, find_minimal_cover, lifetimes
+lazy from .repeated_values import refute_by_projection
+lazy from .value_intervals import Lifetimes, empty_conflict, find_minimal_cover, lifetimes
 
 __all__ = ["conflict", "find_invalid_poll", "sweep_for_invalid_poll"]
 

@@ -28,10 +28,10 @@ from typing import Any
 
 from ...history import Operation, render
 from ...models.queues import Stack
-from .interval_trees import CoverageTree, Spans
-from .repeated_values import refute_by_projection
 from .result import NONE, Conflict
-from .value_intervals import Lifetimes, empty_conflict, lifetimes
+lazy from .interval_trees import CoverageTree, Spans
+lazy from .repeated_values import refute_by_projection
+lazy from .value_intervals import Lifetimes, empty_conflict, lifetimes
 
 __all__ = ["conflict"]
 

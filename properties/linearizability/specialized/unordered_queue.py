@@ -17,10 +17,10 @@ from collections.abc import Sequence
 
 from ...history import Operation
 from ...models.unordered_queue import UnorderedQueue
-from .repeated_values import refute_by_projection
 from .result import NONE, Conflict, returned
-from .value_intervals import Lifetimes, empty_conflict, lifetimes
-from .value_projection import are_container_operations
+lazy from .repeated_values import refute_by_projection
+lazy from .value_intervals import Lifetimes, empty_conflict, lifetimes
+lazy from .value_projection import are_container_operations
 
 __all__ = ["conflict"]
 

@@ -20,7 +20,7 @@ from dataclasses import dataclass, field
 from ...history import FAIL, Operation, Value, render
 from ...models.versioned_register import NOTHING, VersionedRegister
 from .result import NEVER, NONE, Conflict, returned
-from .version_matching import UNKNOWN, Missing, find_unmatched_versions
+lazy from .version_matching import UNKNOWN, Missing, find_unmatched_versions
 
 __all__ = ["conflict"]
 

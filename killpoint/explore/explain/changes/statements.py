@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from functools import cached_property, lru_cache
 from typing import Any
 
-from ....properties._secrets.aliases import list_aliases
 from ..recording import MUTATORS
+lazy from ....properties._secrets.aliases import list_aliases
 
 __all__ = ["REFLECTION", "Path", "Statement", "index_statements"]
 

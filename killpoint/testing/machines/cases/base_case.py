@@ -7,12 +7,12 @@ from typing import ClassVar
 from hypothesis import settings as Settings  # noqa: N812  # the attribute below has the lowercase name
 
 from ....explore.support.options import current
-from ...hypothesis_adapter.manual_engine import ManualEngine
 from ..replays.source import MachineSource
 from ..runs.core import MachineCore
-from ..runs.own_scenario import find_kind, may_choose_scenario
 from ..search.config import NO_SETTINGS
 from .misplaced import refuse_misplaced_checks
+lazy from ...hypothesis_adapter.manual_engine import ManualEngine
+lazy from ..runs.own_scenario import find_kind, may_choose_scenario
 lazy from .case import run_machine
 
 __all__ = ["MachineTestCase"]

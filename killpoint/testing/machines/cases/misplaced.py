@@ -4,7 +4,7 @@ from ....sim.fault import FaultMix
 from ....sim.scenario import Scenario, ScenarioError
 from ....sim.scenario.settings import list_misplaced
 from ....sim.scenario.validation import list_properties_in
-from ...errors import warn_without_failing
+lazy from ...errors import warn_without_failing
 
 __all__ = ["refuse_misplaced_checks"]
 

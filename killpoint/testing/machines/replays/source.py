@@ -10,14 +10,14 @@ from ....explore.support.user_modules import short_path
 from ....sim.record import Record
 from ....sim.schedule import MachineSteps, Schedule
 from ....sim.session import PLAYERS, run
-from ...hypothesis_adapter.manual_engine import ManualEngine
-from ...hypothesis_adapter.shrinking import shrink_choices
 from ..runs.core import MachineCore
-from ..runs.own_scenario import fit_rules
-from ..runs.step_log import WHOLE_MACHINE
-from .action_player import ALL_INVARIANTS, ActionPlayer
-from .program import Program
-from .step_player import StepPlayer
+lazy from ...hypothesis_adapter.manual_engine import ManualEngine
+lazy from ...hypothesis_adapter.shrinking import shrink_choices
+lazy from ..runs.own_scenario import fit_rules
+lazy from ..runs.step_log import WHOLE_MACHINE
+lazy from .action_player import ALL_INVARIANTS, ActionPlayer
+lazy from .program import Program
+lazy from .step_player import StepPlayer
 
 __all__ = ["MachineSource"]
 

@@ -10,10 +10,10 @@ from hypothesis.database import ExampleDatabase
 
 from ....explore.support.limits import Length
 from ....explore.support.options import DEFAULT_LIMIT, DEFAULT_MOST, DEFAULT_SECONDS, PROFILES, ExploreOptions, as_seed
-from ...errors import KillpointWarning, warn_without_failing
-from ...hypothesis_adapter.machine_tests import get_seed, has_own_profile, has_reproduce_failure
 from ..replays.source import MachineSource
 from ..runs.core import MachineCore
+lazy from ...errors import KillpointWarning, warn_without_failing
+lazy from ...hypothesis_adapter.machine_tests import get_seed, has_own_profile, has_reproduce_failure
 
 __all__ = ["NO_SETTINGS", "Config", "configure"]
 
