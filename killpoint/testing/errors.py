@@ -3,6 +3,10 @@
 import unittest
 import warnings
 from pathlib import Path
+from traceback import walk_tb
+from types import ModuleType
+
+lazy from hypothesis.stateful import RuleBasedStateMachine
 
 from ..properties._secrets.masking import mask, mask_document
 from ..properties._support.phrases import escape_unprintable
@@ -103,4 +107,15 @@ def is_failure(error: BaseException) -> bool:
 
 def is_test_error(error: BaseException) -> bool:
     """Return True if an exception shows a mistake in the test.  It says nothing about the system, so it is no violation."""
-    return isinstance(error, AuthorError | ScenarioError)
+    return isinstance(error, AuthorError | ScenarioError) or _is_undefined_name(error)
+
+
+def _is_undefined_name(error: BaseException) -> bool:
+    """Return True if a machine's own method has used a variable, or an attribute of `self` or of a module, that does not exist."""
+    frames = [frame for frame, _ in walk_tb(error.__traceback__)]
+    if not frames or not isinstance(error, NameError | AttributeError):
+        return False
+    machine = frames[-1].f_locals.get("self")
+    if not isinstance(machine, RuleBasedStateMachine):
+        return False
+    return isinstance(error, NameError) or error.obj is machine or isinstance(error.obj, ModuleType)

@@ -34,7 +34,7 @@ CODES = (
     *("escape", "refused-call", "failed-after-refusal", "unlike-linux", "unseen-files", "unwatched-python", "process-host"),
     *("uvloop-replaced", "hidden-files", "all-files-synced", "guard-off", "import-not-shared"),
     # Threads and tasks
-    *("not-preempted", "no-overlap", "unfinished-work", "garbage-not-collected"),
+    *("not-preempted", "no-overlap", "unfinished-work", "garbage-not-collected", "never-cancelled"),
 )
 """The code of every doubt.  docs/reference/verdicts.md explains each."""
 

@@ -1,8 +1,9 @@
 """Find the mutable objects that exist before a run, and that its programs can reach.
 
 The walk follows what the user's functions have captured, and the globals and the attributes of modules that their code names.  It enters
-standard containers, the user's classes and objects, and the simple objects of packages (`foreign.py`).  Locks, keys, loggers, mocks and
-sockets are not entered.  An object that a run creates needs no holder, because only an older one leads to it.
+standard containers, the user's classes and objects, and the simple objects of packages (`foreign.py`).  Of a framework's object it follows
+only the named attributes.  Locks, keys, loggers, mocks and sockets are not entered.  An object that a run creates needs no holder, because
+only an older one leads to it.
 
 Nothing is copied or imported again.  A second import would break `match`, `except` and enums, and `deepcopy` refuses locks and sockets,
 and ignores closures.
@@ -27,6 +28,7 @@ from ..cpython.opcodes import find_assigned_globals
 from .foreign import CONTAINERS, ForeignObjects, is_package, is_written_by_user
 from .holders import CACHE, MISSING, SCALARS, Attribute, Attributes, Content, Holder, Value, attributes_of, create_holders, globals_of
 from .references import is_user_code, list_code, list_imports
+from .resets import DRIVERS
 from .watch import Change, find_module, list_standard_objects
 
 __all__ = ["Image", "Place", "list_parts", "locate"]
@@ -117,6 +119,8 @@ class Image:
         self._names: dict[str, None] = {}
         """The names in all functions so far.  Any of them may be an attribute of any of `_modules`."""
         self._modules: list[dict[str, Any]] = []
+        self._unnamed: dict[str, list[tuple[str, object]]] = {}
+        """The attributes of frameworks' objects that no function has named so far."""
         self._globals: dict[int, Attributes] = {}
         self._followed: set[Place] = set()
 
@@ -167,7 +171,22 @@ class Image:
             return ()
         if module in CONTAINERS or kind is Event or is_user_code(module) or (is_package(module) and self._foreign.is_simple(value)):
             return self._visit_instance(value, path)
-        return self._list_callbacks(value) if is_package(module) else ()
+        return [*self._list_callbacks(value), *self._visit_framework(value, path, module)] if is_package(module) else ()
+
+    def _visit_framework(self, value: object, path: str, module: str) -> list[tuple[str, object]]:
+        """Return the public attributes that the user's code names, as in `app.config`.  The package keeps those for its user."""
+        if module.partition(".")[0] in DRIVERS:
+            return []
+        namespaces = [holder.namespace for holder in create_holders(value, path) if type(holder) is Attributes]
+        found = []
+        for name, each in (item for namespace in namespaces for item in list(namespace.items())):
+            if type(name) is not str or name.startswith("_"):
+                continue
+            if name in self._names:
+                found.append((f"{path}.{name}", each))
+            else:
+                self._unnamed.setdefault(name, []).append((f"{path}.{name}", each))
+        return found
 
     def _list_callbacks(self, value: object) -> list[tuple[str, object]]:
         return [(type(each).__name__, each) for each in self._foreign.list_callbacks(value)]
@@ -228,6 +247,7 @@ class Image:
         for name in names:
             if name not in self._names:
                 self._names[name] = None
+                yield from self._unnamed.pop(name, ())
                 yield from (part for each in self._modules if name in each for part in self._follow(each, name))
 
     def _visit_module(self, module: ModuleType, name: str) -> Iterator[tuple[str, object]]:

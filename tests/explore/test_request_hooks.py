@@ -8,6 +8,7 @@ import ast
 import asyncio
 import inspect
 import textwrap
+from annotationlib import Format
 from functools import partial
 from unittest.mock import Mock
 
@@ -50,7 +51,7 @@ def list_reads(hook):
 
 def find_missing(function, hook):
     """Return the reads of a hook that name no parameter of the function."""
-    parameters = inspect.signature(function).parameters
+    parameters = inspect.signature(function, annotation_format=Format.STRING).parameters
     return [sorted(names) for names in list_reads(hook) if names.isdisjoint(parameters)]
 
 

@@ -129,7 +129,7 @@ def test_a_signal_at_the_start_of_a_check_does_not_interrupt_it(monkeypatch):
 
 
 def test_process_hosts_count_wall_time(clocks, monkeypatch):
-    monkeypatch.setattr("killpoint.sim.processes.find_process_hosts", lambda _scenario: ["db"])
+    monkeypatch.setattr("killpoint.explore.support.time_limits.find_process_hosts", lambda _scenario: ["db"])
     limit = TimeLimit.by_default(20, Slow)
     clocks.wall = 7
     assert limit.spent == 7

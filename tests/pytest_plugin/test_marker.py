@@ -150,7 +150,7 @@ def test_fixtures_are_fresh_in_each_run_and_time_is_virtual(run_tests):
                 self.assertEqual(self.items, [1])
     """)
     result.assert_outcomes(passed=6)
-    result.stdout.fnmatch_lines(["*test_plain: 3 runs", "warning ?no-overlap?: *test_output: It starts no thread and no event loop*"])
+    result.stdout.fnmatch_lines(["*test_plain: 3 runs*", "warning ?no-overlap?: *test_output: It starts no thread and no event loop*"])
 
 
 @pytest.mark.smoke

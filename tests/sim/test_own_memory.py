@@ -20,6 +20,7 @@ from killpoint.explore.campaign.loop import search
 from killpoint.explore.crashes.sweep import CrashSweep
 from killpoint.explore.crashes.workload import workload
 from killpoint.explore.explain.shared_state import explain_shared_state
+from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.properties import Durable
 from killpoint.report.failures.shared_state import SharedStateCause
 from killpoint.sim import codec
@@ -108,6 +109,7 @@ HOLDERS = {
     "lazy import": ("lazy from store import ITEMS", "ITEMS", "system.ITEMS"),
     "first import": ("def get():\n import store\n return store.ITEMS", "get()", "store.ITEMS"),
     "package's container": ("import vendor\nITEMS = vendor.Table()", "ITEMS", "system.ITEMS.rows"),
+    "framework's attribute": ("import vendor\nAPP = vendor.App()", "APP.config", "system.APP.config"),
 }
 SYSTEM = """
 async def main(host):
@@ -123,6 +125,8 @@ class Table:
     def __init__(self): self.rows = {}
     def __setitem__(self, key, value): self.rows[key] = value
     def __iter__(self): return iter(self.rows)
+class App:
+    def __init__(self): self.config, self.parts = {}, [type("Part", (), {})() for _ in range(20)]
 """
 
 
@@ -301,6 +305,13 @@ def test_a_script_keeps_what_an_earlier_script_has_left():
             assert cluster.call("add") == expected
 
 
+def test_a_script_undoes_what_the_script_of_another_test_has_left():
+    scenario = declare_durable(itertools.count().__next__)
+    for test in ("test_one", "test_two"):
+        with use(ExploreOptions(node=test)), Cluster(scenario) as cluster:
+            assert cluster.call("add") == 0
+
+
 def test_the_replay_repeats_the_changes_of_the_script():
     seen, mode = [], {"reply": "old"}
     with Cluster(declare_durable(lambda: seen.append(1) or mode["reply"])) as cluster:
@@ -395,9 +406,10 @@ def test_the_object_of_a_framework_is_not_undone_and_stays_a_doubt(write):
     parts = "".join(f"class Part{number}: pass\n" for number in range(20))
     write(
         "site-packages/framework.py",
-        f"{parts}class App:\n def __init__(self): self.parts = [{'(), '.join(f'Part{n}' for n in range(20))}()]",
+        f"{parts}class App:\n def __init__(self): self.parts = [{'(), '.join(f'Part{n}' for n in range(20))}()]"
+        "\n def add(self): self.parts.append(1)",
     )
-    write("system.py", "import framework\nAPP = framework.App()\nasync def main(host):\n  APP.parts.append(1)\n  await host.receive()")
+    write("system.py", "import framework\nAPP = framework.App()\nasync def main(host):\n  APP.add()\n  await host.receive()")
     record = decide(type("Web", (Scenario,), {"hosts": {"a": importlib.import_module("system").main}}), Schedule("Web", 0))
     assert record.statistics.own_shared_state == ("system.APP.parts",)
 

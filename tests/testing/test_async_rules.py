@@ -4,6 +4,7 @@
 import asyncio
 import textwrap
 from contextlib import suppress
+from types import FunctionType
 
 import pytest
 import trio
@@ -284,6 +285,46 @@ def test_a_mistake_in_a_rule_is_an_error_of_the_test_and_no_violation(body, reme
     with pytest.raises(ScenarioError, match=remedy):
         explore(type("Mistaken", (ClusterMachine,), {"scenario": Store, "mistaken": rule()(mistaken)}), 8)
     assert not list(tmp_path.rglob("*.json"))
+
+
+def misspell_an_attribute(self):
+    return self.modle
+
+
+async def misspell_a_variable(self):
+    return modle  # noqa: F821
+
+
+@pytest.mark.parametrize(
+    ("decorator", "method", "error"),
+    [
+        (rule, misspell_an_attribute, AttributeError),
+        (invariant, misspell_an_attribute, AttributeError),
+        (rule, misspell_a_variable, NameError),
+    ],
+    ids=["rule", "invariant", "async"],
+)
+def test_an_undefined_name_in_a_machine_is_an_error_of_the_test_and_no_violation(decorator, method, error, tmp_path):
+    with pytest.raises(error, match="modle"):
+        explore(type("Misspelt", (ClusterMachine,), {"scenario": Store, "check": decorator()(copy_function(method))}), 8)
+    assert not list(tmp_path.rglob("*.json"))
+
+
+def copy_function(function):
+    return FunctionType(function.__code__, function.__globals__)  # Hypothesis marks the function that it decorates
+
+
+def test_a_missing_attribute_of_a_result_is_a_violation():
+    class Reading(ClusterMachine):
+        scenario = Store
+
+        @rule()
+        def read(self):
+            return self.cluster.call("add").total
+
+    with pytest.raises(AttributeError) as caught:
+        explore(Reading, 8)
+    assert "killpoint replay" in "".join(caught.value.__notes__)
 
 
 def test_an_operation_that_the_model_lacks_is_an_error_of_the_test_and_no_violation(tmp_path):

@@ -5,12 +5,12 @@ from typing import cast
 
 import msgspec
 
+from ...report.formatting import clean
+from ...report.payloads import read_payload
 from ...sim.interpose import current as running
 from ...sim.machine import Delivery
 from ...sim.net.message_kinds import find_tag
 from ...sim.world import World
-lazy from ...report.formatting import clean
-lazy from ...report.payloads import read_payload
 
 __all__ = ["describe_busiest_events"]
 

@@ -1,6 +1,8 @@
 """Let a marked test say which block may be cancelled.  `engines/delays.py` makes the decisions."""
 
 import asyncio
+import sys
+from functools import partial
 from types import TracebackType
 from typing import Any, Self
 
@@ -8,17 +10,20 @@ import trio
 lazy import anyio
 
 from ...sim.base.frames import list_stack
-from ...sim.engines import DelaySource, locate_innermost
+from ...sim.engines import DelaySource, locate_caller, locate_innermost
 from ...sim.interpose import current as running
 from ...sim.scenario import ScenarioError
 
-__all__ = ["CancellableBlock", "cancellable"]
+__all__ = ["CANCELLED", "CancellableBlock", "cancellable"]
 
 __tracebackhide__ = True  # pytest shows the user's frames only
 
+CANCELLED = "a run cancels the block at "
+"""The start of the name of a condition in a run's statistics.  The block's line follows."""
+
 
 def cancellable() -> CancellableBlock:
-    """Return a context manager whose block a marked test cancels at each `await` in turn.  The test goes on after the block.
+    """Return a context manager whose block a marked test cancels, at another `await` in each run.  The test goes on after the block.
 
     The cancellation is that of the test's library: `Task.cancel` for asyncio, and a cancel scope for trio or with `@pytest.mark.anyio`.
     Outside the simulation, the block is never cancelled.
@@ -54,7 +59,7 @@ class CancellableBlock:
             raise ScenarioError("killpoint.cancellable() works only in a marked test: in a scenario, use faults.cancellations()")
         loop: object = asyncio._get_running_loop()
         if loop is not None and (task := asyncio.current_task()) is not None:
-            self._scope, self._coroutine = _create_anyio_scope() if uses_anyio else _TaskScope(task), task.get_coro()
+            self._scope, self._coroutine = anyio.CancelScope() if uses_anyio else _TaskScope(task), task.get_coro()
         elif trio.lowlevel.in_trio_task():
             own = trio.lowlevel.current_task()
             self._scope, self._coroutine, loop = trio.CancelScope(), own.coro, own._runner
@@ -63,6 +68,8 @@ class CancellableBlock:
                 "killpoint.cancellable() is not in a task, so nothing could be cancelled: use it in an `async def` function"
             )
         self._scope.__enter__()
+        self._report = partial(machine.handle.sometimes, CANCELLED + locate_caller(sys._getframe(1)))
+        self._report(condition=False)
         if (delays := machine.delays) is not None:
             self._delays = delays
             delays.open_block(self, loop)
@@ -78,15 +85,12 @@ class CancellableBlock:
         return self.cancelled
 
     def _kp_cancel(self) -> None:
+        self._report(condition=True)
         self._scope.cancel()
 
     def _kp_locate(self) -> str:
         """Return the innermost `await` in the user's own code, or else in a package."""
         return locate_innermost(reversed(list_stack(self._coroutine)))
-
-
-def _create_anyio_scope() -> object:
-    return anyio.CancelScope()
 
 
 class _TaskScope:

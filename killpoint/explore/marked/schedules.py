@@ -8,7 +8,7 @@
 | next | the threads start in reverse order |
 | later | the rest of that list, alternating with drawn schedules |
 
-The drawn schedules are planned switches, alternating with random noise.  A test without threads gets only noise.
+The drawn schedules are plans of several switches, alternating with random noise.  A test without threads gets only noise.
 With servers, three of four have random delays instead.
 
 If the test leaves garbage with finalizers, every fourth schedule is a garbage collection, and the others move up.  With servers, that is
@@ -37,7 +37,7 @@ from ..switches.switch_plans import Plan, Planner, plan_deadlocks, plan_reversed
 from ..switches.thread_survey import SurveyedThread
 from .garbage_plans import CollectionPlanner, plan_collections
 from .server_plans import draw_server_noise, plan_late_messages
-from .singles import Disturbance, MarkedSurvey, take_turns
+from .singles import Disturbance, MarkedSurvey, interleave
 
 __all__ = ["MarkedSchedules"]
 
@@ -159,7 +159,7 @@ class MarkedSchedules:
             Planner(threads, survey.seconds).list_singles(),
             self._steps.list_cancellations()[_FIRST_CANCELLATIONS:],
         )
-        return take_turns([preemptions, self._steps.list_late_jobs(), self._late_messages, cancellations])
+        return interleave([preemptions, self._steps.list_late_jobs(), self._late_messages, cancellations])
 
     @cached_property
     def _steps(self) -> MarkedSurvey:

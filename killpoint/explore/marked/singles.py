@@ -7,7 +7,7 @@
 | late job | each job, until each later step of another task.  Its function runs before that wait, or after it. |
 | preemption | each place of each thread, in its first passes and its last |
 
-The first cancellations lead, because the test has asked for them.  Then the kinds take turns.  Within a kind, a line that has had
+The first cancellations lead, because the test has asked for them.  Then the kinds alternate.  Within a kind, a line that has had
 fewer entries comes earlier, so that a long loop hides nothing.
 """
 
@@ -23,7 +23,7 @@ from ...sim.schedule import DelayNoise, Override, Schedule
 from ..switches.switch_plans import PASSES
 from ..switches.thread_survey import Survey
 
-__all__ = ["Disturbance", "MarkedSurvey", "take_turns"]
+__all__ = ["Disturbance", "MarkedSurvey", "interleave"]
 
 type Disturbance = tuple[Override, ...]
 
@@ -93,7 +93,7 @@ class MarkedSurvey(Survey):
         """Return the delays of the first jobs that each task has submitted in each line.  The late results come first."""
         passes = _count_passes((job.task, job.chance.where, job.has_run) for job in self._jobs)
         early = [job for count, job in zip(passes, self._jobs, strict=True) if count < PASSES and job.task is not None]
-        delays = [take_turns([self._list_waits(job) for job in early if job.has_run is has_run]) for has_run in (True, False)]
+        delays = [interleave([self._list_waits(job) for job in early if job.has_run is has_run]) for has_run in (True, False)]
         return [*delays[0], *delays[1]]
 
     def _list_waits(self, job: _Job) -> list[Disturbance]:
@@ -117,6 +117,6 @@ def _count_passes(keys: Iterable[object]) -> list[int]:
     return passes
 
 
-def take_turns(lists: Iterable[Sequence[Disturbance]]) -> list[Disturbance]:
+def interleave(lists: Iterable[Sequence[Disturbance]]) -> list[Disturbance]:
     """Return the first entry of each list, then the second, and so on."""
     return [entry for entries in zip_longest(*lists) for entry in entries if entry is not None]

@@ -1,8 +1,9 @@
 """Plan a few switches between two threads of a marked test.
 
-Most races need one to three switches between two threads.  As in PCT (Burckhardt et al. 2010), a plan draws the number of switches and
-then their places.  Unlike PCT, it draws among the places at which the two threads conflict, and no plan is drawn twice.  So the plans of
-a small test are soon exhausted, and a large test starts with the most suspicious places.
+Most races need one to three switches between two threads.  The single switches are listed, and the plans with several are drawn.
+As in PCT (Burckhardt et al. 2010), a plan draws the number of switches and then their places.  Unlike PCT, it draws among the places at
+which the two threads conflict, and no plan is drawn twice.  So the plans of a small test are soon exhausted, and a large test starts
+with the most suspicious places.
 """
 
 from collections import Counter
@@ -23,7 +24,7 @@ PASSES = 4
 """How many passes of a loop get a single disturbance."""
 _NO_CONFLICT = 0.5
 """The weight of a place that shares no variable with another thread."""
-_DEPTHS, _DEPTH_WEIGHTS = (1, 2, 3, 4), (0.35, 0.3, 0.3, 0.05)
+_DEPTHS, _DEPTH_WEIGHTS = (2, 3, 4), (0.3, 0.3, 0.05)
 _BLIND_SHARE = 0.12
 """The share of plans that ignore the names of variables, which aliases make misleading."""
 _THIRD_THREAD_SHARE = 0.25
@@ -175,7 +176,7 @@ class Planner:
         return list(dict.fromkeys(plan for _, plan in sorted(weighed, key=lambda pair: -pair[0])))
 
     def draw_plans(self, random: Random, known: Sequence[tuple[Override, ...]]) -> Iterator[Plan]:
-        """Yield distinct plans that are not `known`, until new ones become rare."""
+        """Yield distinct plans of several switches that are not `known`, until new ones become rare."""
         seen = {frozenset(plan) for plan in known}
         repeats = 0
         while self._threads and repeats < _ATTEMPTS:
@@ -211,13 +212,10 @@ class Planner:
         thread, site, _ = random.choices(self._rated, cum_weights=self._cumulative)[0]
         rivals = self._list_rivals(thread, site)
         other = random.choice(rivals)
-        if depth == 1:
-            switches = [_Switch(thread, site, draw_visit(site, random))]
-        else:
-            # The weights describe a single window.  The places of several switches are harder to predict.
-            switches = self._draw_inside(random, thread, other, (depth + 1) // 2) + self._draw_inside(random, other, thread, depth // 2)
-            if len({(id(switch.site), switch.visit) for switch in switches}) < depth:
-                return []
+        # The weights describe a single window.  The places of several switches are harder to predict.
+        switches = self._draw_inside(random, thread, other, (depth + 1) // 2) + self._draw_inside(random, other, thread, depth // 2)
+        if len({(id(switch.site), switch.visit) for switch in switches}) < depth:
+            return []
         switches = self._align(switches, other)
         if len(rivals) > 1 and random.random() < _THIRD_THREAD_SHARE:
             third = random.choice([rival for rival in rivals if rival is not other])

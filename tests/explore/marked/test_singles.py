@@ -67,6 +67,20 @@ def test_a_block_that_cleans_up_passes_without_a_doubt(loop):
 
 
 @pytest.mark.parametrize("loop", LOOPS)
+def test_a_block_that_never_waits_is_unknown_beside_one_that_does(loop):
+    async def test():
+        with killpoint.cancellable():
+            await LOOPS[loop].sleep(5)
+        with killpoint.cancellable():
+            pass
+
+    record, gaps = search(mark(test, loop=loop), 10)
+    [doubt] = gaps.list_doubts()
+    assert (record, doubt.code, doubt.severity) == (None, "never-cancelled", "unknown")
+    assert doubt.message.endswith(f" at test_singles.py:{test.__code__.co_firstlineno + 3}.")
+
+
+@pytest.mark.parametrize("loop", LOOPS)
 def test_a_test_that_hangs_after_the_cancellation_fails(loop):
     async def test():
         slots = LOOPS[loop].Semaphore(1)

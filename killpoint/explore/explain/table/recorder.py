@@ -15,8 +15,8 @@ from ..changes.tracer import Function, Listener, Tracer
 from ..questions.question import Question, QuestionError, describe_nearest
 from .causes import Causes
 from .events import Event, Table
+from .processes import ProcessEvents
 from .values import Values
-lazy from .processes import ProcessEvents
 
 __all__ = ["Recorder"]
 
