@@ -128,3 +128,26 @@ def test_the_package_does_not_import_the_hooks_that_import_it():
     assert find_hook_imports(modules("killpoint")) == []
     for source in ("import _killpoint_pytest", "def f():\n    from _killpoint_pytest import MARKED"):
         assert find_hook_imports({"killpoint/pytest_plugin/reports.py": ast.parse(source)})
+
+
+def find_lazy_effects(trees: dict[str, ast.Module]) -> set[str]:
+    """Return the modules that call a function at their top level, and that another imports lazily."""
+    lazy = set()
+    for path, tree in trees.items():
+        lazy.update(imports(path, ast.Module([node for node in tree.body if getattr(node, "is_lazy", False)], [])))
+    calling = [
+        path
+        for path, tree in trees.items()
+        if any(isinstance(getattr(node, "value", None), ast.Call) for node in tree.body if isinstance(node, ast.Expr))
+    ]
+    return lazy.intersection(path.removeprefix("killpoint/").removesuffix(".py").replace("/", ".") for path in calling)
+
+
+@pytest.mark.medium
+def test_a_module_whose_import_has_an_effect_is_not_imported_lazily():
+    trees = modules("killpoint", "explore", "report", "real", "properties", "model")
+    # These effects serve only the modules' own names.
+    harmless = {"testing.hypothesis_adapter.internals", "testing.schedule_strategy"}
+    assert find_lazy_effects(trees) <= harmless
+    planted = {"killpoint/testing/machines/base_machine.py": ast.parse("lazy from .cases.function_style import offer_machine")}
+    assert find_lazy_effects(trees | planted) - harmless == {"testing.machines.cases.function_style"}
