@@ -58,7 +58,7 @@ class Table(Sequence[Mapping[str, Value]]):
     def __getitem__(self, index: int | slice) -> Mapping[str, Value] | Table:
         return Table(self._rows[index], self._answers, columns=self._columns) if isinstance(index, slice) else self._rows[index]
 
-    def to_pandas(self) -> "DataFrame":  # noqa: UP037  # `get_type_hints` can then be given the class
+    def to_pandas(self) -> "DataFrame":
         """Return the table as a data frame.
 
         Raises:
@@ -120,7 +120,7 @@ class TupleTable[Item](tuple[Item, ...]):
         """Return the values of an item, in the order of `columns`."""
         raise NotImplementedError
 
-    def to_pandas(self) -> "DataFrame":  # noqa: UP037  # `get_type_hints` can then be given the class
+    def to_pandas(self) -> "DataFrame":
         """Return the table as a data frame.
 
         Raises:

@@ -143,7 +143,7 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         """Return the name of this kind in files and reports, such as `power-loss` for `PowerLoss`."""
         return re.sub(r"(?<!^)(?=[A-Z])", "-", cls.__name__).lower()
 
-    def strike(self, world: World) -> FaultOutcome:  # noqa: ARG002  # the interface that every kind implements
+    def strike(self, world: "World") -> FaultOutcome:  # noqa: ARG002  # the interface that every kind implements
         """Inject the fault now.  Use `world.end_later` to undo it after `duration`.
 
         Args:

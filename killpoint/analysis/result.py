@@ -94,7 +94,7 @@ class Sample:
             warnings.warn(f"run {number} differs from the sampled run. {cause}.", RuntimeWarning, stacklevel=2)
         return Run(record, self.scenario)
 
-    def failure_rates(self, of: str = "runs") -> DataFrame:
+    def failure_rates(self, of: str = "runs") -> "DataFrame":
         """Return the failure rate for each kind of fault, highest first, followed by a row `no fault`.
 
         The columns are `total`, `failed` and `rate`.  Rates of runs also have `low` and `high`, the bounds of a 95 % Wilson interval.

@@ -23,11 +23,10 @@ from ..report.failures.timeline_html import failure_html
 from ..report.text import run_lines, timeline_lines, verdict_lines
 from ..report.wire import build_statement_report
 from ..sim.record import Record
+lazy from ..properties.graph import HistoryGraph
 
 if TYPE_CHECKING:
     import networkx as nx
-
-    from ..properties.graph import HistoryGraph
 
 __all__ = ["Explanation", "Timeline"]
 
@@ -113,7 +112,7 @@ class Explanation:
         return self.story.places
 
     @property
-    def story_graph(self) -> nx.MultiDiGraph[int]:
+    def story_graph(self) -> "nx.MultiDiGraph[int]":
         """The story as a networkx graph of row numbers.  A path leads from each row to the rows that it could have influenced.
 
         A node has the attributes `row`, `time`, `index`, `host`, `kind`, `reaction`, `text` and `source`.  The `kind` of an edge is

@@ -304,7 +304,7 @@ class Scenario:
         """Return the hooks that differ for a plain script and a marked test."""
         return ScenarioHooks(cls)
 
-    def compromise(self, world: World, key: str) -> tuple[str, ...]:  # noqa: ARG002  # for subclasses
+    def compromise(self, world: "World", key: str) -> tuple[str, ...]:  # noqa: ARG002  # for subclasses
         """Handle the theft of `key`, for example by giving it to an attacker host.  `CompromiseKey` calls this hook.
 
         Returns:
@@ -312,13 +312,13 @@ class Scenario:
         """
         return ()
 
-    def notice(self, world: World, key: str) -> None:
+    def notice(self, world: "World", key: str) -> None:
         """Handle the detection of the theft of `key`, for example by revoking it."""
 
-    def added(self, world: World, host: str) -> None:
+    def added(self, world: "World", host: str) -> None:
         """Handle the start of a spare host, for example by announcing it to the system."""
 
-    def removed(self, world: World, host: str) -> None:
+    def removed(self, world: "World", host: str) -> None:
         """Handle the permanent removal of a host, for example by announcing it to the system."""
 
 

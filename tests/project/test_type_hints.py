@@ -2,7 +2,6 @@
 
 import inspect
 import re
-from importlib import import_module
 from pkgutil import resolve_name
 from typing import get_type_hints
 
@@ -12,21 +11,13 @@ from project_files import ROOT
 ENTRIES = re.findall(r"^::: ([\w.]+)[()=+]*(.*(?:\n    .*)*)", (ROOT / "docs/api.toml").read_text(encoding="utf-8"), re.MULTILINE)
 DEFERRED = {
     "DataFrame": "pandas:DataFrame",
-    "HistoryGraph": "networkx:MultiDiGraph",
-    "Difference": "killpoint.debugging.diff:Difference",
-    "Picture": "killpoint.visualize:Picture",
-    "Explanation": "killpoint.run.views:Explanation",
-    "Timeline": "killpoint.run.views:Timeline",
-    "GraphCheck": "killpoint.properties.graph_check:GraphCheck",
-    "RaceReport": "killpoint.report.failures.races:RaceReport",
-    "StatementReport": "killpoint.report.failures.statements:StatementReport",
     "World": "killpoint.sim.world:World",
     "FaultWorld": "killpoint.sim.fault_world:FaultWorld",
     "FaultMachine": "killpoint.sim.fault_world:FaultMachine",
 }
 """The names that only type checkers import.  Add none.
 
-They come from optional or slow libraries, from the views that `load` does not need, and from modules that import the annotated one.
+They come from optional libraries, and from modules that import the annotated one.  A signature quotes them.
 """
 
 
@@ -64,7 +55,6 @@ def test_the_type_hints_of_the_public_names_resolve():
     for package in ("pandas", "matplotlib"):
         pytest.importorskip(package)
     deferred = {name: resolve_name(path) for name, path in DEFERRED.items()} | {"nx": _Networkx}
-    deferred["Node"] = import_module("killpoint.properties.graph").Node
     unresolved = {}
     annotated = [(path, each) for path, each in list_annotated() if inspect.isclass(each) or inspect.isfunction(each)]
     for path, each in annotated:

@@ -52,7 +52,7 @@ class CancellableBlock:
 
     def __enter__(self) -> Self:
         machine = running.machine()
-        if machine is None:
+        if machine is None or machine.handle is None:
             return self
         uses_anyio = getattr(machine.world.scenario, "_uses_anyio", None)
         if uses_anyio is None:

@@ -234,7 +234,7 @@ def test_a_frozendict_keeps_its_type_in_an_annotated_scenario_and_its_file(value
 
 
 def test_only_the_annotations_that_can_be_evaluated_count():
-    def function(client: Client, count: int, items: list[Hashable], path: "Path", other: "Client"): ...  # noqa: UP037
+    def function(client: Client, count: int, items: list[Hashable], path: "Path", other: "Client"): ...
 
     assert read_types(function, ["client", "count", "items", "path", "other", "absent"]) == {"count": int, "path": Path}
 
