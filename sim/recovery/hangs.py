@@ -341,9 +341,9 @@ def _check_recovered(case: Case, comparison: Comparison) -> Outcome:
         return _NO_PROBES
     if not case.probes.latest_ok and all(each.is_dead for each in comparison.faulty.rounds):
         return skip("no call succeeded, with or without faults", code="")  # a search reports that as `nothing-ok`
-    checks = [partial(_check_unanswered, case, comparison)]
+    checks = [partial(_check_unanswered, case, comparison), partial(_check_alone, case, comparison)]
     if not case.is_brief:
-        checks += [partial(check, case, comparison) for check in (_check_alone, check_traffic, check_late)]
+        checks += [partial(check, case, comparison) for check in (check_traffic, check_late)]
     return _run_checks(*checks)
 
 

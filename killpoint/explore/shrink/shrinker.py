@@ -174,6 +174,7 @@ class Shrinker(CandidateRunner):
             self._begin_glancing()
             self.run_pass(keep_crashes_of_one_host)
             self.run_pass(delete_after_last_success)
+            self.run_pass(delete_steps)  # each run repeats the actions of all steps, whatever another pass deletes
         elif self.schedule.catch_up and not self._skips_recovery():
             self._begin_glancing()
         if self._first == 0 and self._needs_large_cuts():

@@ -6,7 +6,7 @@ from ..runner import CandidateRunner
 
 
 def delete_after_last_success(runner: CandidateRunner) -> None:
-    """Delete the actions after the last success of the stalled operation, or else only the faults or calls.  Cost: up to five runs.
+    """Delete the actions after the last success of the stalled operation, or else only the faults or calls.  Cost: up to seven runs.
 
     The later calls only fail, and the checks make calls of their own.
     """
@@ -21,7 +21,14 @@ def delete_after_last_success(runner: CandidateRunner) -> None:
     candidates = [[action for action in actions if action.at <= time] for time in (success, failure)]
     candidates.append([action for action in actions if action.at <= failure or not isinstance(action, Inject)])
     candidates += [[action for action in actions if action.at <= time or isinstance(action, Inject)] for time in (success, failure)]
-    runner.attempt_each(runner.schedule.replace(actions=tuple(kept)) for kept in candidates)
+    schedule = runner.schedule
+    if schedule.steps:  # the later steps would make their actions again
+        steps = [[step for step in schedule.steps if step.at <= time] for time in (success, failure)]
+        if runner.attempt_each(
+            schedule.replace(actions=tuple(kept)).with_steps(early) for kept, early in zip(candidates, steps, strict=False)
+        ):
+            return
+    runner.attempt_each(schedule.replace(actions=tuple(kept)) for kept in candidates)
 
 
 def keep_crashes_of_one_host(runner: CandidateRunner) -> None:
