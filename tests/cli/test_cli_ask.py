@@ -123,8 +123,8 @@ def test_a_retransmission_changes_the_state_and_adds_no_row(killpoint: Killpoint
     write_schedule("cut.json", {"at": 0.3, "fault": "partition", "target": "store", "duration": 0.05})
     ticks = [row for row in load("cut.json").ask("traffic", limit=0) if "tick" in row["text"]]
     assert " ".join(row["text"] for row in ticks).split()[1::2] == [str(number) for number in range(50)]
-    assert {row["state"] for row in ticks} == {"delivered", "delivered, a copy lost (cut)"}
-    assert "a copy lost (partitioned)" in killpoint("ask", "cut.json", "traffic", "--limit", "0").out
+    assert {row["state"] for row in ticks} == {"delivered", "delivered, one transmission lost (cut)"}
+    assert "one transmission lost (partitioned)" in killpoint("ask", "cut.json", "traffic", "--limit", "0").out
 
 
 def test_another_run_is_reported_with_its_failure(killpoint: Killpoint) -> None:

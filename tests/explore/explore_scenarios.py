@@ -97,7 +97,7 @@ class Silent(Scenario):
         return await client.request("n1", "ask", timeout=0.1)
 
 
-_told: list[int] = []
+_told = iter(range(1, 10**9))  # runs cannot rewind it
 
 
 class Leaky(Scenario):
@@ -108,6 +108,6 @@ class Leaky(Scenario):
 
     @operation()
     async def read(self, client: Client) -> object:
-        _told.append(1)
+        number = next(_told)
         value = await client.request("n1", ("read",), timeout=1)
-        return value if len(_told) < 20 else "made up"
+        return value if number < 20 else "made up"

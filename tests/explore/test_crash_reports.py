@@ -72,6 +72,19 @@ MISSING = {
         'read("state") in (None, "new")',
         ["the fsync of part at app.py:12 in main comes before the write at app.py:10 in main, and none follows before the rename"],
     ),
+    "promise without flush": (
+        (
+            'install("log", "")\nwith open("log", "a") as file:\n    file.write("new") #+; file.flush()\n'
+            '    os.fsync(file.fileno())\nprint("done")'
+        ),
+        'read("log") == "new" or not printed',
+        [
+            (
+                "the fsync of log at app.py:13 in main comes before the write at app.py:11 in main, and none follows before the print"
+                " at app.py:14 in main"
+            )
+        ],
+    ),
     "rename": (
         'install("part", "new")\nos.rename("part", "state") #+; sync(".")\nprint("done")',
         'not printed or read("state") == "new"',

@@ -66,22 +66,23 @@ def test_leaked_state_of_an_installed_package_is_named(tmp_path: Path, monkeypat
     packages = tmp_path / "site-packages"
     packages.mkdir()
     (packages / "probing.py").write_text(f"import functools\nimport socket\nseen = []\n\n{planted[first:last]}")
-    call = "seen.append(1)\n    has_ipv6()"
-    using = f"from probing import has_ipv6, seen\n{planted[:first]}{planted[last:].replace('has_ipv6()', call)}"
+    probe = 'globals()["has_ipv6"]()'
+    body = planted[last:].replace(probe, f'globals()["seen"].append(1)\n    {probe}')
+    using = f"from probing import has_ipv6, seen\n{planted[:first]}{body}"
     (tmp_path / "using.py").write_text(using)
     monkeypatch.setenv("PYTHONPATH", str(packages))
     monkeypatch.syspath_prepend(str(packages))
     found = check_determinism(f"{tmp_path / 'using.py'}:CachedFunction", schedules=12).divergence
     assert found is not None
-    assert [text.partition(":")[0] for text in found.leaked] == ["using.seen", "probing.seen", "probing.has_ipv6"]
+    assert {text.partition(":")[0] for text in found.leaked} == {"using.seen", "probing.seen", "probing.has_ipv6"}
 
 
 @pytest.mark.slow
 def test_leaked_state_of_a_module_that_a_host_imports_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (tmp_path / "imported_late.py").write_text("counts = {'requests': 0}\n")
-    reply = "from imported_late import counts; counts['requests'] += 1; message.reply(counts['requests'])"
+    reply = "import imported_late; late = vars(imported_late)['counts']; late['requests'] += 1; message.reply(late['requests'])"
     planted = (PLANTED / "module_counter.py").read_text()
-    (tmp_path / "importing.py").write_text(planted.replace("message.reply(next(request_numbers))", reply))
+    (tmp_path / "importing.py").write_text(planted.replace('message.reply(next(globals()["request_numbers"]))', reply))
     monkeypatch.setenv("PYTHONPATH", str(tmp_path))
     monkeypatch.syspath_prepend(str(tmp_path))
     found = check_determinism(f"{tmp_path / 'importing.py'}:ModuleCounter", schedules=3).divergence

@@ -1,6 +1,7 @@
 """A timeline always has the cited events, the effects of faults and noise, and the attempts of the wrong call."""
 
 import re
+from contextlib import suppress
 
 import pytest
 import trio
@@ -9,7 +10,7 @@ from browser import asked, needs_browser
 from killpoint import Scenario, operation, unique
 from killpoint.explore.catalog import find_scenario
 from killpoint.explore.explain.failure import explain_failure
-from killpoint.properties import Agreement, Linearizable, Register
+from killpoint.properties import Agreement, Linearizable, NoDuplicates, Register
 from killpoint.report.diagrams.spacetime import spacetime_html
 from killpoint.report.failures.story import MOST_NEEDED
 from killpoint.report.failures.timeline import fit_timeline
@@ -184,6 +185,44 @@ def test_each_attempt_of_the_wrong_call_is_shown():
     text = always_shown(explain_retries())
     for serial, attempt in enumerate("abc", 1):
         assert f"('issue', 'id-{attempt}') -> {serial}" in text
+
+
+async def silent_office(host):
+    items = []
+    while True:
+        message = await host.receive()
+        if message.body == "list":
+            message.reply(items)
+        else:
+            items.append(message.body[1])
+
+
+class Insists(Scenario):
+    hosts = {"office": silent_office}  # noqa: RUF012
+    tolerates = 1
+    properties = (NoDuplicates("add"),)
+
+    @operation(item=unique)
+    async def add(self, client, item):
+        for _ in range(2):
+            with suppress(trio.TooSlowError):
+                await client.request("office", ("add", item), timeout=0.1)
+        return await client.request("office", "list", timeout=1)
+
+
+def test_equal_attempts_have_their_own_rows_if_each_has_had_an_effect():
+    text = always_shown(explain(Insists, Call(0.1, "c1", "add", {"item": 4711})))
+    assert text.count("c1 > office ('add', 4711)") == 2
+
+
+def test_a_request_that_a_killed_host_has_left_unanswered_names_the_kill():
+    kill = Inject(0.15, Kill("office", duration=0.01))
+    report = explain(
+        type("Thrice", (Insists,), {"properties": (Linearizable(Register(), functions={"add": "read"}),)}),
+        Call(0.1, "c1", "add", {"item": 4711}),
+        kill,
+    )
+    assert "('add', 4711) no answer before the kill at 0.150 s" in always_shown(report)
 
 
 def test_a_cited_observation_is_shown_among_many_others():

@@ -6,7 +6,8 @@ import pytest
 
 from killpoint import Boundary, Cluster, Inject, Scenario, Schedule, Unknown, faults, operation
 from killpoint.sim import codec
-from killpoint.sim.session import run
+from killpoint.sim.base.run_options import BRIEF
+from killpoint.sim.session import execute, run
 
 
 async def issuer(host, forgets_key=False):
@@ -58,6 +59,7 @@ def test_a_stall_that_the_probe_of_another_write_ends_fails_a_script_and_its_rep
     assert "so issue was probed alone" in str(record.failure)
     saved = codec.decode(codec.encode(record.schedule).encode(), "saved").schedule
     assert run(saved, Forgetting).failure == record.failure
+    assert execute(saved, Forgetting, BRIEF).failure.signature == record.failure.signature  # as shrinking runs it
 
 
 @pytest.mark.parametrize(("sought", "observed"), [({"role": "leader"}, "role='primary'"), ({"rank": 1}, "role")])

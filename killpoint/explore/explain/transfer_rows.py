@@ -44,7 +44,7 @@ class TransferDecoder:
         row.connection, row.size = transfer.connection, transfer.size
         row.cause = None if transfer.cause is None else transfer.cause.index
         if transfer.sends:
-            _describe_fate(row, transfer.fates)
+            _describe_fate(row, transfer)
             _decode(row, transfer, self._servers.get(transfer.index), full=self._full)
         return row
 
@@ -72,15 +72,17 @@ def _is_cut(send: TraceEvent) -> bool:
     return segment is not None and len(segment.data) < segment.size
 
 
-def _describe_fate(row: TrafficRow, fates: Sequence[Sequence[TraceEvent]]) -> None:
+def _describe_fate(row: TrafficRow, transfer: Transfer) -> None:
     """Set the state and the fate of a message, and the time at which all of it had reached the receiver's host."""
+    fates = transfer.fates
     arrivals = [[event.time for event in fate if event.kind == "deliver"] for fate in fates]
     codes = list(dict.fromkeys(str(event.detail["why"]) for fate in fates for event in fate if event.kind == "drop"))
     copies = min(map(len, arrivals))
     if copies:
         row.arrived = max(times[0] for times in arrivals)
         start = "delivered" if copies == 1 else f"delivered {copies} times"
-        start += ", a copy " if codes else ""
+        if codes:  # TCP sends a lost segment again
+            start += ", a copy " if transfer.stream is None else ", one transmission "
     else:
         start = "partly " if any(arrivals) else ""
         start += "" if codes else "in flight"

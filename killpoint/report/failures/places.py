@@ -21,7 +21,7 @@ _HEADINGS = {
     "left": "Left earlier at",
     "exception": "Exception at",
     "write": "Written at",
-    "timeout": "Timed out at",
+    "timeout": "Timeout or cancellation at",
     "caller": "Called from",
 }
 _SELF_EXPLAINING = ("crash", "stall", "other stall", "preemption", "caller")

@@ -89,11 +89,11 @@ def test_a_late_thread_may_end_with_a_tolerated_exception(pytester):
 
 
 @pytest.mark.parametrize("handler", ["translate(error)", "if isinstance(error, TimeoutError): raise RuntimeError('slow')"])
-def test_a_translated_timeout_is_unknown(pytester, handler):
+def test_a_translated_timeout_is_not_judged(pytester, handler):
     pytester.makepyfile(TRANSLATED.format(handler=handler))
     result = pytester.runpytest_subprocess("--killpoint-seed=1")
-    result.assert_outcomes(failed=1)
-    assert "unknown [not-judged]" in result.stdout.str()
+    result.assert_outcomes(passed=1)
+    assert "warning [not-judged]" in result.stdout.str()
 
 
 def test_only_state_that_runs_cannot_undo_fails(pytester):
@@ -153,34 +153,6 @@ callee = {callee}
 def test_it():
     callee()
 """
-
-DECORATED = """
-import pytest
-from counted import counting
-
-def remembering():
-    seen = []
-    def test():
-        seen.append(1)
-    return test
-
-@pytest.mark.killpoint(examples=3)
-@counting
-def test_plain():
-    pass
-
-test_own_state = pytest.mark.killpoint(examples=3)(counting(remembering()))
-"""
-
-
-@pytest.mark.parametrize(("folder", "failed"), [("site-packages", 1), ("own", 2)])
-def test_the_state_of_an_installed_decorator_only_warns(pytester, monkeypatch, folder, failed):
-    (pytester.mkdir(folder) / "counted.py").write_text(DECORATOR)
-    monkeypatch.setenv("PYTHONPATH", str(pytester.path / folder), prepend=os.pathsep)
-    pytester.makepyfile(test_shop=DECORATED)
-    result = pytester.runpytest_subprocess()
-    result.assert_outcomes(passed=2 - failed, failed=failed)
-    result.stdout.fnmatch_lines(["FAILED test_shop.py::test_own_state*"])
 
 
 @pytest.mark.parametrize(

@@ -16,7 +16,7 @@ def has_ipv6() -> bool:
 
 
 async def serve(host: Host) -> None:
-    has_ipv6()
+    globals()["has_ipv6"]()  # a run would undo a cache that the code names
     with socket.socket(socket.AF_INET6, socket.SOCK_DGRAM) as probe:
         probe.bind(("::1", 0))
         port = probe.getsockname()[1]

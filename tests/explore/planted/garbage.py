@@ -14,15 +14,14 @@ class Connection:
         self.myself = self
 
     def __del__(self) -> None:
-        global buried  # noqa: PLW0603  # the plant
-        buried += 1
+        globals()["buried"] += 1  # a run would undo a global that the code names
 
 
 async def serve(host: Host) -> None:
     while True:
         message = await host.receive()
         Connection()
-        message.reply(buried)
+        message.reply(globals()["buried"])
 
 
 class Garbage(Scenario):

@@ -11,7 +11,7 @@ request_numbers = count(1)
 async def serve(host: Host) -> None:
     while True:
         message = await host.receive()
-        message.reply(next(request_numbers))
+        message.reply(next(globals()["request_numbers"]))  # a run would undo a global that the code names
 
 
 class ModuleCounter(Scenario):

@@ -1,6 +1,6 @@
 """Join the equal steps of a failure, and rank them for the timeline.
 
-Each step has a `Reason`.  The steps of `needed.py` are always shown.  The other reasons take turns, so that none fills the report alone.
+Each step has a `Reason`.  The steps of `needed.py` are always shown.  The other reasons alternate, so that none fills the report alone.
 The steps of one reason are taken from both ends, because the first write and the last often explain those in between.  The further steps
 of the long form follow, the rarest first.
 """
@@ -91,12 +91,18 @@ def _order_details(steps: Sequence[Step], context: Context, *, is_complete: bool
 
 
 def _join_equal(steps: Iterable[Step], context: Context) -> list[Step]:
-    """Return the steps in order, each with the equal steps that follow it before the next action."""
-    bounds = [event.index for event in context.trace if event.kind in ("strike", "invoke")]
+    """Return the steps in order, each with the equal steps that follow it before the next action.
+
+    Equal attempts may have had different effects, so any write, restart or needed step between them also separates them.
+    """
+    steps = sorted(steps, key=_locate)
+    actions = [event.index for event in context.trace if event.kind in ("strike", "invoke")]
+    effects = [step.row.index for step in steps if step.reason <= Reason.RESTART and step.reason not in (Reason.ATTEMPT, Reason.ERROR)]
+    effects = sorted(actions + effects)
     groups: list[list[Step]] = []
     latest: dict[Hashable, list[Step]] = {}
-    for step in sorted(steps, key=_locate):
-        row = step.row
+    for step in steps:
+        row, bounds = step.row, effects if step.reason is Reason.ATTEMPT else actions
         sender = row.host if row.receivers else ""
         key = bisect_right(bounds, row.index), sender, row.kind, row.text, row.outcome, row.operation, row.sources
         group = latest.get(key, [])

@@ -14,6 +14,7 @@ from ....report.formatting import call_text, event_text, seconds
 from ....report.run_secrets import note_run_secrets
 from ....report.segments import carries_data, segment_of
 from ....report.wire import label_server_traffic
+from ....sim.record import DEATHS
 from ..changes.snapshots import describe_change, is_opaque
 from ..table.events import RECEIVERS, Change, Event, Misread, Output, Part, Span
 from ..table.functions import TreeRecorder
@@ -44,6 +45,7 @@ class Formatter:
         self._set_up.update(event.index for event in events if not carries_data(event))
         self._operations = {operation.invoked: operation.id for operation in record.history.operations}
         self._endings = {event.cause: event for event in events if event.kind == "complete"}
+        self._deaths = [event for event in events if event.kind in DEATHS]
         self._untraced: dict[str, None] = {}
         self._is_partial = self._is_inferred = False
         if recorder.is_cut or recorder.tracer.cut is not None:
@@ -130,7 +132,11 @@ class Formatter:
         deaths = [step.ending for step in request.select(Part) if step.ending is not None and not step.is_continued]
         if deaths:
             return f"no answer before the {deaths[0].kind} at {seconds(deaths[0].time)}"
-        return self._unanswered if request.expects_answer else ""
+        if not request.expects_answer:
+            return ""
+        arrived = min((row.arrived for row in self._list_sends(request) if row.arrived is not None), default=inf)
+        death = next((event for event in self._deaths if event.host == request.host and event.time >= arrived), None)
+        return self._unanswered if death is None else f"no answer before the {death.kind} at {seconds(death.time)}"
 
     def _is_answered_late(self, request: Span) -> bool:
         """Return True if a call had ended before its own request was answered."""
