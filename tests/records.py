@@ -33,7 +33,7 @@ def read_records(paths):
 
 
 def list_passed(entries):
-    """Return the tests that need not be repeated.  A failed teardown may be that of an earlier test's fixture, so its module has none."""
+    """Return the tests that need not be repeated.  A failed teardown may belong to an earlier test's fixture, so its module has none."""
     broken = tuple(test.partition("::")[0] for test, entry in entries.items() if entry["result"] == "failed in teardown")
     return {test for test, entry in entries.items() if entry["result"] == "passed" and not test.startswith(broken)}
 

@@ -121,7 +121,7 @@ class Tracker:
                 self._is_indexed = False
 
     def take_edits(self) -> list[Edit]:
-        """Return the changes since the last call, other than those of `write`."""
+        """Return the changes since the last call, except the changes that `write` has made."""
         if not self._is_indexed or read_item_addresses(self._read_still()) != self._addresses:
             for holder, content in list(self._still.items()):
                 if not is_same(holder.read(), content):

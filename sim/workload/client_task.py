@@ -25,7 +25,7 @@ __all__ = ["ClientTask"]
 __tracebackhide__ = True  # pytest shows the user's frames only
 
 _HTTP_TIMEOUT = 2.0
-"""The default timeout of `client.http`, which is that of an operation."""
+"""The default timeout of `client.http`, which is also an operation's default."""
 
 
 class ClientTask:

@@ -1,4 +1,4 @@
-"""No report shows the bytes of a buffer in an argument, because that of `readinto` starts with old memory of the process."""
+"""No report shows the bytes of a buffer in an argument, because `readinto`'s buffer starts with old memory of the process."""
 
 import pytest
 

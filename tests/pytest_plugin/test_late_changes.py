@@ -1,4 +1,4 @@
-"""A run undoes the late changes of its own test.  A failure that needs those of an earlier test is the doubt `shared-state`."""
+"""A run undoes the late changes of its own test.  A failure that needs an earlier test's changes is the doubt `shared-state`."""
 
 import pytest
 

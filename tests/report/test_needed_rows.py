@@ -216,12 +216,14 @@ def test_equal_attempts_have_their_own_rows_if_each_has_had_an_effect():
 
 
 def test_a_request_that_a_killed_host_has_left_unanswered_names_the_kill():
-    kill = Inject(0.15, Kill("office", duration=0.01))
-    report = explain(
-        type("Thrice", (Insists,), {"properties": (Linearizable(Register(), functions={"add": "read"}),)}),
-        Call(0.1, "c1", "add", {"item": 4711}),
-        kill,
-    )
+    class Counts(Insists):
+        properties = (Linearizable(Register()),)
+
+        @operation()
+        async def read(self, client):
+            return await self.add(client, 4711)
+
+    report = explain(Counts, Call(0.1, "c1", "read", {}), Inject(0.15, Kill("office", duration=0.01)))
     assert "('add', 4711) no answer before the kill at 0.150 s" in always_shown(report)
 
 

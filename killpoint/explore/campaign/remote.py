@@ -1,6 +1,6 @@
 """Run the tasks of a campaign in a process that shares nothing with its search.
 
-Schedule n depends only on the seed and on n.  So any process can run any task in any order, and can repeat that of a process that died.
+Schedule n depends only on the seed and on n.  So any process can run any task in any order, and can repeat a dead process's task.
 All types here can be sent to other processes and machines.
 """
 
@@ -64,7 +64,7 @@ class Campaign(NamedTuple):
 
 
 class LoadedCode(msgspec.Struct):
-    """The code of a worker: the digests of the modules that ran, that of the scenario's code, and the worker's address under dask."""
+    """The code of a worker: the digests of the modules that ran and of the scenario's code, and the worker's address under dask."""
 
     sources: dict[str, ModuleSource] = {}
     code: str = ""

@@ -25,7 +25,7 @@ CANCELLED = "a run cancels the block at "
 def cancellable() -> CancellableBlock:
     """Return a context manager whose block a marked test cancels, at another `await` in each run.  The test goes on after the block.
 
-    The cancellation is that of the test's library: `Task.cancel` for asyncio, and a cancel scope for trio or with `@pytest.mark.anyio`.
+    The test's library cancels the block: `Task.cancel` for asyncio, and a cancel scope for trio or with `@pytest.mark.anyio`.
     Outside the simulation, the block is never cancelled.
 
     Example:

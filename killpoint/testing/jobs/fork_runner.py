@@ -1,7 +1,7 @@
 """Run the tasks of a test in forked workers, because fixtures and local classes cannot be sent to a new interpreter.
 
 A worker only spares the test a task that passes and leaves nothing behind.  The test runs every other task itself.  So its first failure,
-its exceptions, its debugger and its variables are those of one job.
+its exceptions, its debugger and its variables are the same as with one job.
 """
 
 import gc

@@ -24,7 +24,7 @@ _Function = ctypes.PYFUNCTYPE(ctypes.c_ssize_t, ctypes.c_ssize_t, ctypes.c_ssize
 
 def find_clock_hook(library: str, name: str) -> int | None:
     """Return the address of the replacement for one of `CLOCKS`, or None if the library keeps the real clock."""
-    if library == "cryptography":  # its OpenSSL judges certificates from outside the simulation, as that of `ssl` does
+    if library == "cryptography":  # its OpenSSL judges certificates from outside the simulation, as `ssl` does
         return None
     return _make_hook(name)
 

@@ -94,7 +94,7 @@ class Values:
         return {name: self.format_argument(_HIDDEN if name in hidden else value) for name, value in arguments.items()}
 
     def format_argument(self, value: object) -> str:
-        """Format an argument.  Of a buffer, only the length is shown, because that of `readinto` starts with old memory of the process."""
+        """Format an argument.  Of a buffer, only the length is shown, because `readinto`'s buffer starts with old memory of the process."""
         self._buffers = list_buffers(value)
         text = self.format(value)
         self._buffers = []

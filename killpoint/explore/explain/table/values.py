@@ -66,7 +66,7 @@ class Values(Copier):
         return tuple((name, self.take_argument(call.function.scope.find(frame, (name,)).value, name)) for name in names)
 
     def take_argument(self, value: object, name: str) -> object:
-        """Copy an argument.  Of a buffer, only the length is kept, because that of `readinto` starts with old memory of the process."""
+        """Copy an argument.  Of a buffer, only the length is kept, because `readinto`'s buffer starts with old memory of the process."""
         self._buffers = list_buffers(value)
         snapshot = self.take(value, name)
         self._buffers = []

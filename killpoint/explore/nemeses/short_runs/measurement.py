@@ -1,7 +1,7 @@
 """Measure how a system reacts to each operation, and to the outage and the return of each host.
 
 One run calls each operation, and ends with a theft and its revocation.  Those calls may move data or roles, so a second run takes the hosts
-out in turn.  A host is cut off from everything, because silence takes longest to notice and leaves the host free to react too.  It then
+out, one at a time.  A host is cut off from everything, because silence takes longest to notice and leaves the host free to react too.  It then
 restarts, so that its return includes its recovery.
 """
 
