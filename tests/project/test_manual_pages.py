@@ -103,6 +103,21 @@ def test_the_stale_key_cache_fails_as_the_page_shows_and_passes_with_the_fix(pas
 
 
 @pytest.mark.slow
+def test_the_whole_service_forgets_a_revocation_and_passes_with_the_fix(paste, shell, tmp_path):
+    page, server = "docs/how-to/test-a-whole-service.md", tmp_path / "seat_server.py"
+    shutil.copytree(ROOT / "examples/seats", tmp_path, dirs_exist_ok=True)
+    paste(page)
+    quick, search = blocks(page, "console")
+    first = shell(quick)
+    assert first.returncode == 0, first.stdout
+    check_search(shell, search, "RevocationEnforced", options="--killpoint-jobs=1")
+    server.write_text(server.read_text().replace("\n    async def handle", f"{blocks(page, 'py')[0]}\n    async def handle"))
+    shutil.rmtree(tmp_path / ".killpoint")
+    fixed = shell("pytest -k invariants --killpoint-seed=1 --killpoint-examples=40")
+    assert fixed.returncode == 0, fixed.stdout
+
+
+@pytest.mark.slow
 def test_the_shop_charges_twice_unless_it_keeps_its_key(paste, shell):
     page = "docs/how-to/test-a-payment.md"
     paste(page)
