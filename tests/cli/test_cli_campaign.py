@@ -100,9 +100,9 @@ def test_deleting_the_results_file_ends_the_campaign_with_an_error(
 ) -> None:
     added = Results.add
 
-    def add(self: Results, seed: int, batch) -> None:
+    def add(self: Results, *arguments) -> None:
         (folder / "found.db").unlink()
-        added(self, seed, batch)
+        added(self, *arguments)
 
     monkeypatch.setattr(Results, "add", add)
     ended = killpoint("explore", "explore_scenarios.py:OneServer", "--examples", 4, "--results", "found.db")
@@ -147,9 +147,9 @@ def test_a_cluster_runs_the_same_and_a_killed_worker_loses_nothing(killpoint: Ki
     address, workers = cluster
     added = Results.add
 
-    def add(self: Results, seed: int, batch) -> None:
+    def add(self: Results, *arguments) -> None:
         workers[0].kill()  # at the first result, while the worker has other batches
-        added(self, seed, batch)
+        added(self, *arguments)
 
     arguments = ("explore", REGISTER, "--seed", 3, "--examples", 60, "--json")
     with monkeypatch.context() as patch:

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import subprocess
 import sys
 import time
@@ -65,7 +66,7 @@ def test_an_interrupted_search_saves_its_schedule(command, number, tmp_path):
             time.sleep(0.05)
         os.killpg(process.pid, number)
         output, _ = process.communicate()
-    assert "Schedule 0 was unfinished, and is saved" in output
+    assert re.search("Schedule [01] was unfinished, and is saved", output)  # on a busy machine, only the second worker may have begun
     [path] = (tmp_path / ".killpoint" / "unfinished").iterdir()
     assert path.name in output
     saved = json.loads(path.read_text())
