@@ -8,12 +8,9 @@ A second limit bounds the hosts that break their promises.  It holds in unlimite
 """
 
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING
 
 from .fault import FaultOutcome
-
-if TYPE_CHECKING:
-    from .fault_world import FaultMachine, FaultWorld
+lazy from .fault_world import FaultMachine, FaultWorld
 
 __all__ = ["TOO_MANY_FAULTY", "affords", "affords_damage", "impaired", "strike_hosts"]
 
@@ -21,7 +18,7 @@ TOO_MANY_FAULTY = FaultOutcome("over-budget", detail="more faulty hosts than `ma
 """The outcome of a fault that `affords_damage` refuses."""
 
 
-def impaired[MachineT: FaultMachine](world: "FaultWorld[MachineT]") -> frozenset[str]:
+def impaired[MachineT: FaultMachine](world: FaultWorld[MachineT]) -> frozenset[str]:
     """Return the names of the impaired system hosts.
 
     A host is impaired if it is down, shutting down, paused, short of CPU or memory, or has a faulty or damaged disk.  It is also impaired
@@ -45,12 +42,12 @@ def impaired[MachineT: FaultMachine](world: "FaultWorld[MachineT]") -> frozenset
     return frozenset(found)
 
 
-def affords[MachineT: FaultMachine](world: "FaultWorld[MachineT]", hosts: Sequence[str]) -> bool:
+def affords[MachineT: FaultMachine](world: FaultWorld[MachineT], hosts: Sequence[str]) -> bool:
     """Return True if the budget allows impairing `hosts` in addition to those already impaired."""
     return world.tolerates is None or len(impaired(world) | (set(hosts) & set(world.membership.services))) <= world.tolerates
 
 
-def affords_damage[MachineT: FaultMachine](world: "FaultWorld[MachineT]", hosts: Sequence[str], *, is_fork: bool = False) -> bool:
+def affords_damage[MachineT: FaultMachine](world: FaultWorld[MachineT], hosts: Sequence[str], *, is_fork: bool = False) -> bool:
     """Return True if `hosts` may lose durable data or be forked, in addition to those that have.
 
     A world without a limit allows any number until the first fork, and one host from then on.
@@ -64,7 +61,7 @@ def affords_damage[MachineT: FaultMachine](world: "FaultWorld[MachineT]", hosts:
 
 
 def strike_hosts[MachineT: FaultMachine](
-    world: "FaultWorld[MachineT]", machines: Sequence[MachineT], hit: Callable[[MachineT], str | None]
+    world: FaultWorld[MachineT], machines: Sequence[MachineT], hit: Callable[[MachineT], str | None]
 ) -> FaultOutcome:
     """Call `hit` on each machine, unless there are none or they would exceed the budget.  `hit` may return a detail for reports."""
     names = tuple(machine.name for machine in machines)

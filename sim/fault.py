@@ -22,9 +22,7 @@ from .base.limits import Hosts, Limits, parse_hosts
 from .base.user_errors import FaultError, describe_user_error, format_location
 from .injecting.targeting import ANY
 from .recording.outcomes import CancelledAwait, UnsyncedLoss
-
-if TYPE_CHECKING:
-    from .world import World
+lazy from .world import World
 
 __all__ = ["ANY", "AT_ONCE", "EFFECTS", "Cast", "Draw", "Fault", "FaultError", "FaultMix", "FaultOutcome"]
 __all__ += ["LimitedDraw", "downtime_of", "draw_from_mix", "duration_of", "list_forks", "log_uniform", "target_of", "vary_fault"]
@@ -143,7 +141,7 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         """Return the name of this kind in files and reports, such as `power-loss` for `PowerLoss`."""
         return re.sub(r"(?<!^)(?=[A-Z])", "-", cls.__name__).lower()
 
-    def strike(self, world: "World") -> FaultOutcome:  # noqa: ARG002  # the interface that every kind implements
+    def strike(self, world: World) -> FaultOutcome:  # noqa: ARG002  # the interface that every kind implements
         """Inject the fault now.  Use `world.end_later` to undo it after `duration`.
 
         Args:

@@ -111,11 +111,14 @@ def is_test_error(error: BaseException) -> bool:
 
 
 def _is_undefined_name(error: BaseException) -> bool:
-    """Return True if a machine's own method has used a variable, or an attribute of `self` or of a module, that does not exist."""
+    """Return True if a machine's module has used an undefined variable, or a missing attribute of the machine, its cluster or a module."""
+    if not isinstance(error, NameError | AttributeError):
+        return False
     frames = [frame for frame, _ in walk_tb(error.__traceback__)]
-    if not frames or not isinstance(error, NameError | AttributeError):
-        return False
-    machine = frames[-1].f_locals.get("self")
-    if not isinstance(machine, RuleBasedStateMachine):
-        return False
-    return isinstance(error, NameError) or error.obj is machine or isinstance(error.obj, ModuleType)
+    for frame in frames:
+        machine = frame.f_locals.get("self")
+        if isinstance(machine, RuleBasedStateMachine) and frame.f_globals is frames[-1].f_globals:
+            if isinstance(error, NameError) or isinstance(error.obj, ModuleType):
+                return True
+            return error.obj is not None and any(error.obj is each for each in (machine, vars(machine).get("_kp_cluster")))
+    return False

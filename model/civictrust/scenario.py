@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from hashlib import sha256
 from math import inf
 from random import Random
-from typing import TYPE_CHECKING, ClassVar
+from typing import ClassVar
 
 import trio
 
@@ -42,9 +42,7 @@ from .keys import SECRET_SIZE, KeyRing, public_of
 from .node import CivicTrustNode, program
 from .outsiders import ask_cluster, mallory, members, operator
 from .proofs import ForgedIsSuspect, Proof, ReceiptsVerify
-
-if TYPE_CHECKING:
-    from ...sim.world import World
+lazy from ...sim.world import World
 
 __all__ = ["CivicTrust"]
 

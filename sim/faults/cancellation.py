@@ -1,14 +1,12 @@
 """The fault that cancels a client's operation or a host's handler.  `sim/workload/cancelling.py` counts the awaits and delivers it."""
 
 from random import Random
-from typing import TYPE_CHECKING, ClassVar, Self
+from typing import ClassVar, Self
 
 import msgspec
 
 from ..fault import Cast, Fault, FaultMix, FaultOutcome, log_uniform
-
-if TYPE_CHECKING:
-    from ..world import World
+lazy from ..world import World
 
 __all__ = ["Cancellation", "cancellations"]
 

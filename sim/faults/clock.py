@@ -8,7 +8,7 @@ from collections.abc import Callable
 from functools import partial
 from math import copysign, inf, isfinite
 from random import Random
-from typing import TYPE_CHECKING, ClassVar, Self
+from typing import ClassVar, Self
 
 import msgspec
 
@@ -17,11 +17,9 @@ from ..cpu.timing import set_clock_rate
 from ..fault import Cast, Fault, FaultMix, FaultOutcome, duration_of, log_uniform, target_of
 from .effects import watch_count
 from .parameters import check_interval
-
-if TYPE_CHECKING:
-    from ..fault_world import FaultMachine, FaultWorld
-    from ..machine import Machine
-    from ..world import World
+lazy from ..fault_world import FaultMachine, FaultWorld
+lazy from ..machine import Machine
+lazy from ..world import World
 
 __all__ = ["ClockDrift", "ClockFreeze", "ClockJump", "ClockSkew", "ClockStrobe", "clocks"]
 

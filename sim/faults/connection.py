@@ -9,17 +9,15 @@ They do not count against the budget, because new connections work at once.  The
 from collections.abc import Callable, Collection
 from functools import partial
 from random import Random
-from typing import TYPE_CHECKING, Self
+from typing import Self
 
 import msgspec
 
 from ..base.limits import Hosts
 from ..fault import Cast, Fault, FaultMix, FaultOutcome, duration_of, target_of
-
-if TYPE_CHECKING:
-    from ..kernel.tcp import TcpConnection
-    from ..machine import Machine
-    from ..world import World
+lazy from ..kernel.tcp import TcpConnection
+lazy from ..machine import Machine
+lazy from ..world import World
 
 __all__ = ["ConnectionDrop", "ConnectionReset", "connections"]
 

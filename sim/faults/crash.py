@@ -3,16 +3,14 @@
 from collections.abc import Collection
 from functools import partial
 from random import Random
-from typing import TYPE_CHECKING, ClassVar, Self
+from typing import ClassVar, Self
 
 from ..base.limits import Hosts
 from ..budget import strike_hosts
 from ..disk import parse_keep
 from ..fault import Cast, Fault, FaultMix, FaultOutcome, downtime_of, log_uniform, target_of
-
-if TYPE_CHECKING:
-    from ..fault_world import FaultMachine, FaultWorld
-    from ..world import World
+lazy from ..fault_world import FaultMachine, FaultWorld
+lazy from ..world import World
 
 __all__ = ["Kill", "KillChild", "PowerLoss", "child_kills", "kills", "outages", "power_losses"]
 

@@ -9,7 +9,7 @@ run.  Otherwise the members of a majority could lose the same data one after ano
 from collections.abc import Collection, Mapping
 from functools import partial
 from random import Random
-from typing import TYPE_CHECKING, ClassVar, Self
+from typing import ClassVar, Self
 
 import msgspec
 
@@ -20,11 +20,9 @@ from ..disk.errors import DiskEffect
 from ..fault import Cast, Fault, FaultMix, FaultOutcome, duration_of, log_uniform, target_of
 from .effects import watch_machine
 from .parameters import check_positive
-
-if TYPE_CHECKING:
-    from ..fault_world import FaultDisk, FaultMachine, FaultWorld
-    from ..machine import Machine
-    from ..world import World
+lazy from ..fault_world import FaultDisk, FaultMachine, FaultWorld
+lazy from ..machine import Machine
+lazy from ..world import World
 
 __all__ = ["BitRot", "DiskFull", "FsyncError", "LostFsync", "MisdirectedWrite", "ReadError", "SlowDisk", "TruncatedFile", "WriteError"]
 __all__ += ["Scar"]

@@ -1,10 +1,8 @@
 """Find out whether a fault changed anything, from counters such as those in `Machine.affected`."""
 
 from collections.abc import Callable, Collection
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from ..fault_world import FaultMachine, FaultWorld
+lazy from ..fault_world import FaultMachine, FaultWorld
 
 __all__ = ["watch_count", "watch_machine"]
 

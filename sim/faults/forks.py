@@ -7,7 +7,7 @@ the fork, can survive them.  A forked host stays impaired for the rest of the ru
 from collections.abc import Callable, Collection, Mapping
 from functools import partial
 from random import Random
-from typing import TYPE_CHECKING, ClassVar, Self
+from typing import ClassVar, Self
 
 from ..base.limits import Hosts
 from ..budget import TOO_MANY_FAULTY, affords, affords_damage, strike_hosts
@@ -16,11 +16,9 @@ from ..fs.nodes import Directory, Symlink, walk
 from ..injecting.targeting import TWIN, name_twin
 from ..net.twins import Pair, Sides
 from .effects import watch_count
-
-if TYPE_CHECKING:
-    from ..disk import DiskImage
-    from ..machine import Machine
-    from ..world import World
+lazy from ..disk import DiskImage
+lazy from ..machine import Machine
+lazy from ..world import World
 
 __all__ = ["DiskRollback", "Twin", "disk_rollbacks", "redraw_fork", "twins"]
 

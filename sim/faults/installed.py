@@ -3,13 +3,10 @@
 They are drawn only when a scenario or `--faults` names them, so installing a package never changes the schedules of a seed.
 """
 
-from typing import TYPE_CHECKING
+lazy from importlib.metadata import EntryPoint
 
 from ...properties._support.plugins import PluginError, PluginGroup
 from ..fault import Fault, FaultError, FaultMix
-
-if TYPE_CHECKING:
-    from importlib.metadata import EntryPoint
 
 __all__ = ["INSTALLED", "find_kind", "installed_mix"]
 

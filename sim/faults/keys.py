@@ -2,12 +2,10 @@
 
 from collections.abc import Collection
 from random import Random
-from typing import TYPE_CHECKING, ClassVar, Self
+from typing import ClassVar, Self
 
 from ..fault import Cast, Fault, FaultMix, FaultOutcome, duration_of
-
-if TYPE_CHECKING:
-    from ..fault_world import FaultMachine, FaultWorld
+lazy from ..fault_world import FaultMachine, FaultWorld
 
 __all__ = ["CompromiseKey", "key_compromise"]
 

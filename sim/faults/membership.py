@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator, Mapping
 from functools import partial
 from itertools import dropwhile
 from random import Random
-from typing import TYPE_CHECKING, ClassVar, Self
+from typing import ClassVar, Self
 
 import msgspec
 
@@ -17,9 +17,7 @@ from ..fault import Cast, Fault, FaultMix, FaultOutcome, duration_of, log_unifor
 from .parameters import check_not_negative, check_positive
 from .release import POLL_SECONDS, run_job, run_steps
 from .shutdown import GRACE, restart_gracefully
-
-if TYPE_CHECKING:
-    from ..fault_world import FaultMachine, FaultWorld
+lazy from ..fault_world import FaultMachine, FaultWorld
 
 __all__ = ["AddHost", "RemoveHost", "RollingRestart", "additions", "reconfigurations", "removals", "rolling_restarts"]
 

@@ -7,7 +7,7 @@ import socket
 from collections.abc import Collection
 from functools import partial
 from random import Random
-from typing import TYPE_CHECKING, ClassVar, Self
+from typing import ClassVar, Self
 
 import msgspec
 
@@ -17,10 +17,8 @@ from ..fault import Cast, Fault, FaultMix, FaultOutcome, downtime_of, duration_o
 from ..kernel.names import LookupOutage
 from .effects import watch_machine
 from .parameters import check_not_negative
-
-if TYPE_CHECKING:
-    from ..machine import Machine
-    from ..world import World
+lazy from ..machine import Machine
+lazy from ..world import World
 
 __all__ = ["AddressChange", "LookupFailure", "address_changes", "lookup_failures"]
 

@@ -10,7 +10,7 @@ for other messages.  `PartialBroadcast` is an exception: it affects only broadca
 from collections.abc import Collection
 from functools import partial
 from random import Random
-from typing import TYPE_CHECKING, ClassVar, Self
+from typing import ClassVar, Self
 
 import msgspec
 
@@ -22,9 +22,7 @@ from ..net.network import LATENCY
 from ..schedule import Noise
 from .effects import watch_count
 from .parameters import check_not_negative, check_positive
-
-if TYPE_CHECKING:
-    from ..world import World
+lazy from ..world import World
 
 __all__ = ["Corrupt", "Delay", "Duplicate", "Hold", "Loss", "PartialBroadcast", "Reorder", "Throttle"]
 __all__ += ["corruptions", "delays", "duplicates", "holds", "losses", "packets", "partial_broadcasts", "reorderings", "throttles"]

@@ -6,7 +6,7 @@ All safety properties must still hold.  A connected majority, if there is one, m
 from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from random import Random
-from typing import TYPE_CHECKING, ClassVar, NamedTuple, Self
+from typing import ClassVar, NamedTuple, Self
 
 import msgspec
 
@@ -16,9 +16,7 @@ from ..fault import Cast, Fault, FaultMix, FaultOutcome, duration_of, log_unifor
 from ..net.cuts import Block, LinkSet
 from ..noise import keyed_integer
 from .parameters import check_interval
-
-if TYPE_CHECKING:
-    from ..fault_world import FaultMachine, FaultWorld
+lazy from ..fault_world import FaultMachine, FaultWorld
 
 __all__ = ["SHAPES", "Flap", "Partition", "Swizzle", "cut_off", "flaps", "partitions", "shapes", "swizzles"]
 

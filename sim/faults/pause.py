@@ -2,16 +2,14 @@
 
 from collections.abc import Collection
 from functools import partial
-from typing import TYPE_CHECKING, ClassVar
+from typing import ClassVar
 
 from ..base.limits import Hosts
 from ..budget import strike_hosts
 from ..cpu.timing import resume_incarnation
 from ..fault import Fault, FaultMix, FaultOutcome
 from .effects import watch_machine
-
-if TYPE_CHECKING:
-    from ..fault_world import FaultMachine, FaultWorld
+lazy from ..fault_world import FaultMachine, FaultWorld
 
 __all__ = ["Pause", "pauses"]
 

@@ -1,14 +1,11 @@
 """The fault that preempts threads at one place.  The shrinker uses it in place of random preemptions."""
 
 from functools import partial
-from typing import TYPE_CHECKING
 
 from ..base.decisions import Place
 from ..fault import Fault, FaultOutcome
 from ..noise import ForcedPreemption
-
-if TYPE_CHECKING:
-    from ..world import World
+lazy from ..world import World
 
 __all__ = ["Preemption"]
 

@@ -3,7 +3,7 @@
 from collections.abc import Collection
 from functools import partial
 from random import Random
-from typing import TYPE_CHECKING, ClassVar, Self
+from typing import ClassVar, Self
 
 import msgspec
 
@@ -13,11 +13,9 @@ from ..disk import DiskImage
 from ..fault import Cast, Fault, FaultMix, FaultOutcome, downtime_of, duration_of, log_uniform, target_of
 from .effects import watch_machine
 from .parameters import check_positive
-
-if TYPE_CHECKING:
-    from ..fault_world import FaultMachine, FaultWorld
-    from ..machine import Machine
-    from ..world import World
+lazy from ..fault_world import FaultMachine, FaultWorld
+lazy from ..machine import Machine
+lazy from ..world import World
 
 __all__ = ["DiskLoss", "DiskSwap", "MemoryLimit", "OutOfMemory", "SlowCpu"]
 __all__ += ["disk_losses", "disk_swaps", "memory_limits", "memory_shortages", "slow_cpus"]

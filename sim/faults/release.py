@@ -6,12 +6,9 @@ So the steps are timers and not ends of a fault, which the recovery phase would 
 
 from collections.abc import Generator, Iterator
 from functools import partial
-from typing import TYPE_CHECKING
 
 from ..injecting.membership import REMOVED
-
-if TYPE_CHECKING:
-    from ..fault_world import FaultMachine, FaultWorld
+lazy from ..fault_world import FaultMachine, FaultWorld
 
 __all__ = ["POLL_SECONDS", "run_job", "run_steps"]
 

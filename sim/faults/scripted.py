@@ -5,14 +5,12 @@ action of its own.  Like any fault, these do nothing if they do not apply, so ev
 """
 
 from collections.abc import Collection
-from typing import TYPE_CHECKING, ClassVar
+from typing import ClassVar
 
 from ..fault import Fault, FaultOutcome
 from .partition import cut_off
-
-if TYPE_CHECKING:
-    from ..fault_world import FaultMachine, FaultWorld
-    from ..world import World
+lazy from ..fault_world import FaultMachine, FaultWorld
+lazy from ..world import World
 
 __all__ = ["Heal", "NoticeTheft", "Restart", "Resume", "Split"]
 

@@ -4,16 +4,14 @@ from collections.abc import Collection
 from functools import partial
 from math import inf
 from random import Random
-from typing import TYPE_CHECKING, ClassVar, Self
+from typing import ClassVar, Self
 
 import msgspec
 
 from ..base.limits import Hosts
 from ..budget import strike_hosts
 from ..fault import Cast, Fault, FaultMix, FaultOutcome, downtime_of, target_of
-
-if TYPE_CHECKING:
-    from ..fault_world import FaultMachine, FaultWorld
+lazy from ..fault_world import FaultMachine, FaultWorld
 
 __all__ = ["GRACE", "GracefulStop", "graceful_stops", "restart_gracefully"]
 

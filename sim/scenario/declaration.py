@@ -5,7 +5,7 @@ The annotated attributes are the one table of settings.  `scenario/settings.py` 
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from datetime import date
-from typing import TYPE_CHECKING, Any, ClassVar, Self
+from typing import Any, ClassVar, Self
 
 from ...properties.history import Value
 from ...properties.verdict import Property
@@ -17,9 +17,7 @@ from .hooks import ScenarioHooks
 from .operations import OperationSpec, collect_operations
 from .set_ups import SetUp, collect_set_ups
 from .variants import CLIENTS, HOSTS, MOST, load_mutant, resize
-
-if TYPE_CHECKING:
-    from ..world import World
+lazy from ..world import World
 
 __all__ = ["REPLICATION_ROLES", "Scenario"]
 
@@ -304,7 +302,7 @@ class Scenario:
         """Return the hooks that differ for a plain script and a marked test."""
         return ScenarioHooks(cls)
 
-    def compromise(self, world: "World", key: str) -> tuple[str, ...]:  # noqa: ARG002  # for subclasses
+    def compromise(self, world: World, key: str) -> tuple[str, ...]:  # noqa: ARG002  # for subclasses
         """Handle the theft of `key`, for example by giving it to an attacker host.  `CompromiseKey` calls this hook.
 
         Returns:
@@ -312,13 +310,13 @@ class Scenario:
         """
         return ()
 
-    def notice(self, world: "World", key: str) -> None:
+    def notice(self, world: World, key: str) -> None:
         """Handle the detection of the theft of `key`, for example by revoking it."""
 
-    def added(self, world: "World", host: str) -> None:
+    def added(self, world: World, host: str) -> None:
         """Handle the start of a spare host, for example by announcing it to the system."""
 
-    def removed(self, world: "World", host: str) -> None:
+    def removed(self, world: World, host: str) -> None:
         """Handle the permanent removal of a host, for example by announcing it to the system."""
 
 

@@ -11,13 +11,10 @@ from project_files import ROOT
 ENTRIES = re.findall(r"^::: ([\w.]+)[()=+]*(.*(?:\n    .*)*)", (ROOT / "docs/api.toml").read_text(encoding="utf-8"), re.MULTILINE)
 DEFERRED = {
     "DataFrame": "pandas:DataFrame",
-    "World": "killpoint.sim.world:World",
-    "FaultWorld": "killpoint.sim.fault_world:FaultWorld",
-    "FaultMachine": "killpoint.sim.fault_world:FaultMachine",
 }
 """The names that only type checkers import.  Add none.
 
-They come from optional libraries, and from modules that import the annotated one.  A signature quotes them.
+They come from optional libraries.  A signature quotes them.
 """
 
 
@@ -41,7 +38,7 @@ def list_annotated():
             for base in found.__mro__:
                 if base.__module__.startswith("killpoint."):  # Hypothesis's own hints do not resolve
                     yield path, type(base.__name__, (), {"__module__": base.__module__, "__annotations__": inspect.get_annotations(base)})
-            names = [name for name in ("__init__", *members.split()) if hasattr(found, name)]
+            names = [name for name in ("__init__", "strike", "compromise", *members.split()) if hasattr(found, name)]
             for name in names:
                 member = inspect.getattr_static(found, name)
                 yield (

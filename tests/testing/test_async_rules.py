@@ -292,7 +292,11 @@ def misspell_an_attribute(self):
 
 
 async def misspell_a_variable(self):
-    return modle  # noqa: F821
+    return all(item < modle for item in [1])  # noqa: F821
+
+
+def misspell_a_method_of_the_cluster(self):
+    return self.cluster.modle()
 
 
 @pytest.mark.parametrize(
@@ -301,8 +305,9 @@ async def misspell_a_variable(self):
         (rule, misspell_an_attribute, AttributeError),
         (invariant, misspell_an_attribute, AttributeError),
         (rule, misspell_a_variable, NameError),
+        (rule, misspell_a_method_of_the_cluster, AttributeError),
     ],
-    ids=["rule", "invariant", "async"],
+    ids=["rule", "invariant", "async", "cluster"],
 )
 def test_an_undefined_name_in_a_machine_is_an_error_of_the_test_and_no_violation(decorator, method, error, tmp_path):
     with pytest.raises(error, match="modle"):

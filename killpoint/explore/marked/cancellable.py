@@ -14,16 +14,16 @@ from ...sim.engines import DelaySource, locate_caller, locate_innermost
 from ...sim.interpose import current as running
 from ...sim.scenario import ScenarioError
 
-__all__ = ["CANCELLED", "CancellableBlock", "cancellable"]
+__all__ = ["CANCELLABLE", "CancellableBlock", "cancellable"]
 
 __tracebackhide__ = True  # pytest shows the user's frames only
 
-CANCELLED = "a run cancels the block at "
+CANCELLABLE = "a run can cancel the block at "
 """The start of the name of a condition in a run's statistics.  The block's line follows."""
 
 
 def cancellable() -> CancellableBlock:
-    """Return a context manager whose block a marked test cancels, at another `await` in each run.  The test goes on after the block.
+    """Return a context manager whose block a marked test cancels at each `await`, in separate runs.  The test goes on after the block.
 
     The test's library cancels the block: `Task.cancel` for asyncio, and a cancel scope for trio or with `@pytest.mark.anyio`.
     Outside the simulation, the block is never cancelled.
@@ -68,7 +68,7 @@ class CancellableBlock:
                 "killpoint.cancellable() is not in a task, so nothing could be cancelled: use it in an `async def` function"
             )
         self._scope.__enter__()
-        self._report = partial(machine.handle.sometimes, CANCELLED + locate_caller(sys._getframe(1)))
+        self._report = partial(machine.handle.sometimes, CANCELLABLE + locate_caller(sys._getframe(1)))
         self._report(condition=False)
         if (delays := machine.delays) is not None:
             self._delays = delays
@@ -85,11 +85,11 @@ class CancellableBlock:
         return self.cancelled
 
     def _kp_cancel(self) -> None:
-        self._report(condition=True)
         self._scope.cancel()
 
     def _kp_locate(self) -> str:
-        """Return the innermost `await` in the user's own code, or else in a package."""
+        """Return the innermost `await` in the user's own code, or else in a package.  The simulator asks at each chance to cancel."""
+        self._report(condition=True)
         return locate_innermost(reversed(list_stack(self._coroutine)))
 
 

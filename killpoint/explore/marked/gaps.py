@@ -10,7 +10,7 @@ from ...sim.scenario import Scenario
 from ...sim.schedule import CollectionNoise, DelayNoise, Schedule
 from ...sim.servers import FAILOVER, ServerProgram
 from ...sim.session import run
-from .cancellable import CANCELLED
+from .cancellable import CANCELLABLE
 from .overlap import OverlapWatch
 from .scenario import CONCURRENT, TIMED_OUT, UNJUDGED, MarkedTest
 
@@ -34,7 +34,7 @@ class GapFinder:
         self._is_concurrent = self._has_forced = self._has_collected = False
         self._unfinished: Counter[str] = Counter()
         self._unjudged: Counter[str] = Counter()  # by the class of the error
-        self._blocks: dict[str, bool] = {}  # whether a run has cancelled each block
+        self._blocks: dict[str, bool] = {}  # whether each block has waited in a run that could cancel it
 
     def run(self, schedule: Schedule) -> Record:
         """Execute a schedule, and add it."""
@@ -55,8 +55,8 @@ class GapFinder:
         self.timed_out += conditions.pop(TIMED_OUT, False)
         conditions.pop(FAILOVER, None)  # a server reports it, so it is not work of the test
         for name, has_held in conditions.items():
-            if name.startswith(CANCELLED):
-                place = name.removeprefix(CANCELLED)
+            if name.startswith(CANCELLABLE):
+                place = name.removeprefix(CANCELLABLE)
                 self._blocks[place] = has_held or self._blocks.get(place, False)
             elif name.startswith(UNJUDGED):
                 self._unjudged[name.removeprefix(UNJUDGED)] += 1
@@ -70,8 +70,8 @@ class GapFinder:
         doubts = []
         if message := self._describe_overlap():
             doubts.append(Doubt("no-overlap", Severity.WARNING, message, "Let two threads or tasks run at once, in several runs."))
-        if places := [clean(place, 160) for place, was_cancelled in self._blocks.items() if not was_cancelled]:
-            message = f"No run has cancelled the block of `cancellable` at {', '.join(places[:_SHOWN])}."
+        if places := [clean(place, 160) for place, has_waited in self._blocks.items() if not has_waited]:
+            message = f"No run could cancel the block of `cancellable` at {', '.join(places[:_SHOWN])}."
             doubts.append(Doubt("never-cancelled", Severity.UNKNOWN, message, "Let the block wait for something, or raise examples=."))
         doubts += self.list_unfinished()
         doubts += self.list_unjudged()

@@ -1,11 +1,9 @@
 """Faults that only CivicTrust's drills inject."""
 
-from typing import TYPE_CHECKING, ClassVar
+from typing import ClassVar
 
 from ....sim.fault import Fault, FaultOutcome
-
-if TYPE_CHECKING:
-    from ....sim.fault_world import FaultMachine, FaultWorld
+lazy from ....sim.fault_world import FaultMachine, FaultWorld
 
 __all__ = ["MalformedInput", "ToldAgain"]
 

@@ -69,10 +69,13 @@ def test_a_block_that_cleans_up_passes_without_a_doubt(loop):
 @pytest.mark.parametrize("loop", LOOPS)
 def test_a_block_that_never_waits_is_unknown_beside_one_that_does(loop):
     async def test():
-        with killpoint.cancellable():
+        with killpoint.cancellable() as first:
             await LOOPS[loop].sleep(5)
         with killpoint.cancellable():
             pass
+        if first.cancelled:
+            with killpoint.cancellable():
+                await LOOPS[loop].sleep(5)
 
     record, gaps = search(mark(test, loop=loop), 10)
     [doubt] = gaps.list_doubts()
