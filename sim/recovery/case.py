@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from ...properties.history import Value
 from ..record import Record
+from ..scenario.earlier_results import takes_earlier
 from ..schedule import Schedule
 from . import paces
 from .caller import Caller, Probe
@@ -123,7 +124,11 @@ class Case:
 
     def compare(self, faulty: Table, control: Table = NO_ANSWERS) -> Comparison:
         """Compare two tables of ordinary rounds."""
-        return compare(faulty, control, self.rounds.expected, after_theft=self.judges_theft)
+        expected = self.rounds.expected
+        if self.judges_theft:  # the revoked key may have signed an earlier result, which the system must then refuse
+            dependent = [name for name, spec in self.caller.operations.items() if takes_earlier(spec)]
+            expected = [subject for subject in expected if subject not in dependent]
+        return compare(faulty, control, expected, after_theft=self.judges_theft)
 
     def list_contested(self, comparison: Comparison) -> list[Probe]:
         """Return the failed calls whose excuse may come from the pace."""

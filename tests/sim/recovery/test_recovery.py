@@ -7,7 +7,7 @@ import pytest
 import trio
 from hypothesis import strategies as st
 
-from killpoint import Failed, Scenario, ScenarioError, Schedule, Unknown, any_key, faults, operation, unique
+from killpoint import Failed, Scenario, ScenarioError, Schedule, Unknown, any_key, earlier, faults, operation, unique
 from killpoint.report.campaigns.stats import Tally
 from killpoint.sim.base.marks import HELD, RECOVERY
 from killpoint.sim.recovery import caller
@@ -41,7 +41,7 @@ _put, _get = Store.put, Store.get
 
 
 def copy(method):
-    """Return a method that can be declared anew."""
+    """Return a method that can be declared again."""
     return FunctionType(method.__code__, method.__globals__)
 
 
@@ -472,7 +472,7 @@ def test_an_idle_world_catches_up_after_a_long_outage_in_few_steps(monkeypatch):
     assert steps[-1] > 9e8
 
 
-def play_theft(answer, *more, duration=0.1):
+def play_theft(answer, *more, duration=0.1, **members):
     """Steal a key of a store that replies `answer(host, verb, key)` once the theft is noticed."""
 
     async def serve(host):
@@ -487,7 +487,8 @@ def play_theft(answer, *more, duration=0.1):
     calls = [Call(at, "c1", "put", {"key": key, "value": 1}) for at, key in ((0.0, "k1"), (0.1, "k1"), (0.2, "k2"))]
     theft = Inject(0.5, faults.CompromiseKey(issuer="signing", duration=duration))
     hooks = {"compromise": lambda _self, _world, _key: ("db",), "notice": lambda _self, world, _key: world.tell("db", "rotate")}
-    return play(serve, *calls, theft, Call(0.8, "c1", "put", {"key": "k1", "value": 1}), *more, keys=("signing",), **hooks)
+    actions = sorted((*calls, theft, Call(0.8, "c1", "put", {"key": "k1", "value": 1}), *more), key=lambda action: action.at)
+    return play(serve, *actions, keys=("signing",), **hooks, **members)
 
 
 @pytest.mark.medium
@@ -506,6 +507,22 @@ def test_refusals_after_a_revocation_are_unknown_only_if_a_whole_operation_is_lo
     record = play_theft(lambda _host, verb, key: "refused" if verb in refused or key in refused else "done")
     assert summarize(record) == ("valid", codes)
     assert [doubt.severity for doubt in record.doubts] == ["unknown"] * len(codes)
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize(("source", "codes"), [(earlier("issue"), []), (["ticket"], ["stuck-operation"])], ids=["earlier", "fixed"])
+def test_an_earlier_result_may_be_refused_for_good_after_a_revocation(source, codes):
+    @operation()
+    async def issue(self, client):
+        return "ticket"
+
+    @operation(ticket=source)
+    async def admit(self, client, ticket):
+        await ask(client, "admit", ticket)
+
+    calls = Call(0.25, "c2", "issue", {}), Call(0.3, "c2", "admit", {"ticket": "ticket"})
+    record = play_theft(lambda _host, verb, _key: "refused" if verb == "admit" else "done", *calls, issue=issue, admit=admit)
+    assert summarize(record) == ("valid", codes)
 
 
 @pytest.mark.medium
