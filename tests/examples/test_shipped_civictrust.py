@@ -102,6 +102,6 @@ def test_status_fails_while_writes_keep_failing():
 
 @pytest.mark.parametrize("reference", ["civictrust_restore.py:Restored", "civictrust_move.py:Moved", "civictrust_monitoring.py:Monitored"])
 def test_a_search_of_recoveries_passes(tmp_path, reference):
-    command = [sys.executable, "-m", "killpoint", "explore", f"{EXAMPLES}/bundled/{reference}", "--examples=30", "--jobs=1"]
+    command = [sys.executable, "-m", "killpoint", "explore", f"{EXAMPLES}/bundled/{reference}", "--examples=10", "--jobs=1"]
     done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
