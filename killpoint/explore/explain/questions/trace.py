@@ -20,6 +20,8 @@ __all__ = ["answer_trace"]
 
 _START_STEPS = 30
 """The steps of a host's start, which include all of its background work, unless the question asks for all rows."""
+_STEPS_PER_ROW = 2
+"""The steps of a cause whose values are copied, for each row of the limit.  Equal steps share a row, and routine ones have none."""
 
 
 class _Trace(TreeRecorder):
@@ -37,6 +39,7 @@ def answer_trace(question: Question, schedule: Schedule, scenario: type[Scenario
     if has_scope:
         wanted.update(event.index for event in record.trace or () if question.covers(event.host, event.time))
     recorder = _Trace(question, Budget(wanted) if wanted else plan_budget(record))
+    recorder.shown_steps = _STEPS_PER_ROW * question.limit or None
     traced = recorder.replay(schedule, scenario)
     if question.subjects:
         roots = [span for span in recorder.table.causes if span.kind == "call" and span.index in {call.invoked for call in calls}]
