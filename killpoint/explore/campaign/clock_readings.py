@@ -71,7 +71,7 @@ def _yield_doubts(scenario: type[Scenario]) -> Iterator[Doubt]:
     if effect is not None:
         message += f"  A run has {effect} if the hosts start today, so work that waits for that time may never be due."
         yield Doubt("real-time-kept", Severity.WARNING, message, remedy)
-    elif names:  # many packages note the time of their import
+    elif any(name.count(".") == 1 or "._" not in name for name in names):  # packages note the time privately, as in a metric
         yield Doubt("real-time-kept", Severity.ADVICE, message, remedy)
 
 
