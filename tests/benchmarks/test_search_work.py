@@ -56,7 +56,7 @@ def test_the_work_repeats_up_to_the_cap_and_a_rise_fails_the_command(tmp_path):
     assert (missed.work, missed.failure) == (first.work - 1, "")
 
 
-@pytest.mark.parametrize("name", ["0.7.0", "reference"])
+@pytest.mark.parametrize("name", ["sample", "reference"])
 def test_another_recorded_seed_is_not_a_rise_but_missing_the_bugs_is(name):
     results = read_results(ROOT / "benchmarks" / "search" / "results" / f"{name}.json")
     first, second = ([each for each in results if each.search.seed == seed] for seed in (1, 2))
