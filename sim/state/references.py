@@ -10,7 +10,7 @@ from contextlib import suppress
 from math import inf
 from types import CodeType, FunctionType
 
-from .holders import SCALARS
+from .holders import SCALARS, globals_of
 from .packages import is_user_module
 
 __all__ = ["find_closure", "find_globals", "is_user_code", "list_captured", "list_code", "list_imports", "list_named", "walk"]
@@ -21,7 +21,12 @@ def is_user_code(module: str) -> bool:
 
     That includes a script, a notebook, and code that was executed without an import.
     """
-    return module == "__main__" or module not in sys.modules or is_user_module(module)
+    if module == "__main__" or is_user_module(module):
+        return True
+    if module in sys.modules:
+        return False
+    package = module.partition(".")[0]  # a compiled class may name a module of its package that was never imported
+    return globals_of(sys.modules.get(package)).get("__file__") is None or is_user_module(package)
 
 
 def walk(roots: Iterable[object], list_next: Callable[[object], Iterable[object]], depth: float = inf) -> Iterator[object]:

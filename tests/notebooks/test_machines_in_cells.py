@@ -161,7 +161,10 @@ def test_a_failure_that_its_file_does_not_repeat_is_not_confirmed(cell: Cell) ->
 
 
 def test_a_run_that_depends_on_earlier_runs_is_not_confirmed(cell: Cell) -> None:
-    cell("import itertools\nstarts = itertools.count()" + SYSTEM.replace("count = 0", "count = 0; host.observe(start=next(starts))"))
+    cell(
+        "starts = iter(range(10**6))  # runs cannot rewind it\n"
+        + SYSTEM.replace("count = 0", "count = 0; host.observe(start=next(starts))")
+    )
     assert "the run is NOT identical" in unwrap(cell("machine(Checked, examples=5).TestCase().runTest()"))
 
 

@@ -162,6 +162,7 @@ def test_a_key_that_outlives_its_run_gets_one_warning(generate, action, monkeypa
     assert [(str(each.message).partition(":")[0], each.filename) for each in caught] == [("a seeded key outlives its run", __file__)]
 
 
+@pytest.mark.smoke
 @pytest.mark.medium
 def test_keys_that_only_their_run_holds_get_no_warning(recwarn, tmp_path):
     script = tmp_path / "issuer.py"

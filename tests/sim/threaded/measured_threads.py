@@ -21,7 +21,7 @@ HEADER = "import asyncio, sys, threading, time\nfrom concurrent.futures import T
 MARKS = """
 import importlib, sys, threading
 from concurrent.futures import ThreadPoolExecutor
-ran, unwound, order, lock = set(), set(), [], threading.RLock()
+ran, all_ran, unwound, order, lock = set(), set(), set(), [], threading.RLock()
 def find(module, name): return getattr(sys.modules[module], name)
 def spawn(function, daemon):
     thread = threading.Thread(target=function, daemon=daemon)
@@ -87,6 +87,7 @@ def run(modules, marks):
             engine = session.world.machines["a"].engine
             frames = (frame for thread in (engine.threads if engine else ()) for frame in thread.frames())
             marks.unwound.update((frame.f_globals["__name__"], frame.f_lineno) for frame in frames)
+        marks.all_ran.update(marks.ran)  # the next run undoes the marks
     return results
 
 
@@ -99,6 +100,7 @@ def compare(folder, core, count):
         modules = write_program(folder, f"program{number}", Random(number))
         plain = run(modules, marks)
         marks.ran.clear()
+        marks.all_ran.clear()
         branch = number % 2 == 1 and core != "sysmon"
         measurement = coverage.Coverage(data_file=None, config_file=False, include=[f"{folder}/program*"], branch=branch)
         measurement.set_option("run:core", core)
@@ -108,11 +110,11 @@ def compare(folder, core, count):
         data = measurement.get_data()
         reported = {(Path(file).stem, line) for file in data.measured_files() for line in data.lines(file)}
         headers = {(module.__name__, line) for module in modules for line in list_headers(module)}
-        result["missed"] += sorted(marks.ran - reported)
+        result["missed"] += sorted(marks.all_ran - reported)
         exits = marks.unwound if branch else set()  # coverage counts the line at which a frame ends, even if it has not begun
-        result["invented"] += sorted(reported - marks.ran - headers - exits)
+        result["invented"] += sorted(reported - marks.all_ran - headers - exits)
         result["changed"] += [number] * (plain != measured)
-        result["lines"] += len(marks.ran)
+        result["lines"] += len(marks.all_ran)
     return result
 
 
