@@ -162,8 +162,10 @@ def test_the_retry_of_an_interrupted_write_does_not_hide_the_stall_of_another(un
     if unlocks_at_start:
         interrupt_a_restock()
         return
-    with pytest.raises(killpoint.PropertyFailedError, match=r"NoHang fails: order\(item='tea'\) got only errors"):
+    with pytest.raises(killpoint.PropertyFailedError, match=r"NoHang fails: order\(item='tea'\) got only errors") as caught:
         interrupt_a_restock()
+    as_in_a_search = caught.value.record.schedule.replace(probes_alone=False)
+    assert run(as_in_a_search, declare(locks_for_a_restock)).failure.signature == caught.value.record.failure.signature
 
 
 def test_a_call_that_waits_for_another_write_without_faults_too_is_no_violation():
