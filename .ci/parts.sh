@@ -144,7 +144,9 @@ check_lowest() {
     need tools
     python3 .ci/lowest.py "$sim_extras" >"$scratch/lowest.txt"
     make_environment lowest "$scratch/tools/bin/python3" -e ".[$sim_extras]" trustme --constraint "$scratch/lowest.txt"
-    resumed "$pytest" -q -m '(medium and not nightly) or not slow' tests/sim --ignore=tests/sim/{processes,servers} tests/testing tests/pytest_plugin
+    resumed "$pytest" -q -m '(medium and not nightly) or not slow' tests/sim --ignore=tests/sim/{processes,servers}
+    # A test of the simulator leaves a real thread behind, with which a search would refuse its workers.
+    resumed "$pytest" -q -m '(medium and not nightly) or not slow' tests/testing tests/pytest_plugin
     # The fingerprints of Statehouse differ with its own oldest dependencies.
     resumed "$pytest" -q tests/fingerprints tests/testing/test_hypothesis_adapter.py tests/explore/test_request_hooks.py -k 'not statehouse'
 }
