@@ -215,14 +215,21 @@ def _make_suggestion(sync: _Sync, before: str) -> Suggestion:
         problem = f"no fsync of the directory after the {name} of {path}{place_text(source)}, {before}"
         fix = f"right after the {name}, fsync the directory that holds {operation.call.paths[-1] if name != 'symlink' else 'the link'}"
         return Suggestion("fsync-directory", host, folder, source, problem, fix)
-    previous = next((each for each in reversed(sync.crash.operations) if each.index < operation.index), None)
-    is_promised = previous is not None and any(previous.index < each.position <= operation.index for each in sync.crash.outputs)
-    if previous is not None and previous.name == "fsync" and previous.node is sync.node and not is_promised:
-        change = f"the {_name_operation(operation)}{place_text(source)}"
-        problem = f"the fsync of {path}{place_text(previous.call.source)} comes before {change}, and none follows {before}"
-        return Suggestion("fsync-file", host, path, source, problem, f"write and flush {path} before that fsync")
-    problem = f"no fsync of {path} after the {_name_operation(operation)}{place_text(source)}, {before}"
+    change = f"the {_name_operation(operation)}{place_text(source)}"
+    problem = f"no fsync of {path} after {change}, {before}"
+    if (early := _find_early_sync(sync)) is not None:
+        problem = f"the fsync of {path}{place_text(early.call.source)} comes before {change}, and none follows {before}"
     return Suggestion("fsync-file", host, path, source, problem, f"right after the {_name_operation(operation)}, flush and fsync {path}")
+
+
+def _find_early_sync(sync: _Sync) -> ObservedDiskOperation | None:
+    """Return the program's own sync, if it came just before the change, as it does without a flush."""
+    index = sync.operation.index
+    previous = next((each for each in reversed(sync.crash.operations) if each.index < index), None)
+    if previous is None or previous.name != "fsync" or previous.node is not sync.node:
+        return None
+    has_output = any(previous.index < each.position <= index for each in sync.crash.outputs)
+    return None if has_output else previous
 
 
 def _name_operation(operation: ObservedDiskOperation) -> str:

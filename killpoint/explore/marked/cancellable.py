@@ -23,7 +23,7 @@ CANCELLABLE = "a run can cancel the block at "
 
 
 def cancellable() -> CancellableBlock:
-    """Return a context manager whose block a marked test cancels at each `await`, in separate runs.  The test goes on after the block.
+    """Return a context manager whose block a marked test cancels at each `await`, in separate runs.  The test then continues.
 
     The test's library cancels the block: `Task.cancel` for asyncio, and a cancel scope for trio or with `@pytest.mark.anyio`.
     Outside the simulation, the block is never cancelled.
