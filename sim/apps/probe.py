@@ -12,6 +12,7 @@ import socket
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import partial
 from types import BuiltinMethodType, MethodType
 from typing import Any
 
@@ -126,9 +127,11 @@ class ProbedStart:
         self._renewable: dict[str, object] = {}
         """The values that `fork_globals.py` can renew, by their paths."""
         self._importing: list[str] = []
-        self._load: Callable[[Any], Any] = BOOTSTRAP["_load_unlocked"]
         self._import: Callable[..., Any] = builtins.__import__
-        self.swaps: tuple[Swap, ...] = ((BOOTSTRAP, "_load_unlocked", self._execute), (vars(builtins), "__import__", self._note_import))
+        self.swaps: tuple[Swap, ...] = (
+            (BOOTSTRAP, "_load_unlocked", partial(self.execute, BOOTSTRAP["_load_unlocked"])),
+            (vars(builtins), "__import__", self.note_import),
+        )
 
     def __contains__(self, package: object) -> bool:
         return package in self.named or package in self._probe
@@ -167,7 +170,8 @@ class ProbedStart:
         return package in self.named or package in self._own
 
     @part_of_importlib
-    def _note_import(self, name: str, globals: Any = None, locals: Any = None, fromlist: Any = (), level: int = 0) -> Any:  # noqa: A002
+    def note_import(self, name: str, globals: Any = None, locals: Any = None, fromlist: Any = (), level: int = 0) -> Any:  # noqa: A002
+        """Call `__import__`, and record which package imports which."""
         try:
             module = self._import(name, globals, locals, fromlist, level)
         except ImportError as error:
@@ -181,13 +185,13 @@ class ProbedStart:
         return module
 
     @part_of_importlib
-    def _execute(self, spec: Any) -> Any:
-        """Execute a module, and accept what that does to the packages."""
+    def execute(self, load: Callable[[Any], Any], spec: Any) -> Any:
+        """Execute a module with `load`, and accept what that does to the packages."""
         package = spec.name.partition(".")[0]
         if spec.has_location and is_user_path(spec.origin) and is_library(package):
             self._own.add(package)
         if running.machine() is None or package in self.named or package not in self._probe:
-            return self._load(spec)
+            return load(spec)
         self._probe.executed.add(package)
         crosses = self._importing[-1:] != [package]
         if crosses:
@@ -195,7 +199,7 @@ class ProbedStart:
         self._importing.append(package)
         failures = len(self._probe.failed)
         try:
-            module = self._load(spec)
+            module = load(spec)
         except Exception as error:
             if len(self._probe.failed) == failures and not isinstance(error, ImportError):
                 self._probe.failed.add(package)

@@ -103,7 +103,7 @@ def build_config(scenario: Scenario, header: Schedule, shared: SharedState | Non
         preemption=scope if kind.preemption else None,
         clients_share_host=kind._kp_clients_share_host,
         may_lose_power=options.may_lose_power,
-        import_hook=None if shared is None else shared.execute,
+        import_hook=hooks.find_import_hook() if shared is None else shared.execute,
     )
 
 

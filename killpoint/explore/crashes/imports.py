@@ -1,47 +1,67 @@
-"""Make a plain script import the user's modules afresh at each start, as a new process would.
+"""Make a plain script import its modules afresh at each start, as a new process would.
 
-Otherwise a module that caches what `main` wrote would show it to `check`, although the crash has lost it.  The standard library and
-installed packages stay loaded: many of them cannot be imported twice in one process.
+Otherwise a module that caches what `main` wrote would show it to `check`, although the crash has lost it.  As for an app, an installed
+package is imported again only if a script has changed its state.  The others stay loaded, because that is faster and many cannot be
+imported twice in one process.
 """
 
+import builtins
 import sys
+from collections.abc import Callable
+from typing import Any
 
+from ...sim.apps.probe import Probe
+from ...sim.base.frames import part_of_importlib
 from ...sim.interpose import current as running
+from ...sim.threaded.context import as_real_thread
 from ..support.sources import is_user_module
 
 __all__ = ["script_imports"]
 
 
 class _ScriptImports:
-    """An import finder that finds nothing.  It notes the top-level names that the host of a script imports for the first time."""
+    """The top-level names that the hosts of scripts have imported, and the state of the installed packages among them."""
 
     def __init__(self) -> None:
         self._names: dict[str, None] = {}
-        self._scripts: tuple[type, ...] = ()
+        self._probe = Probe(frozenset())
+        self._packages = self._probe.start(frozenset())
 
-    def find_spec(self, name: str, *_: object, **__: object) -> None:
-        """Note the name, and leave the import to the other finders."""
-        machine = running.machine()
-        if machine is not None and "." not in name and isinstance(machine.world.scenario, self._scripts):
-            self._names[name] = None
+    @part_of_importlib
+    def execute(self, load: Callable[[Any], Any], spec: Any) -> Any:
+        """Import a module with `load`, and note it if a host imports it."""
+        if running.machine() is None:
+            return load(spec)
+        if "." not in spec.name:
+            self._names[spec.name] = None
+        replaced, builtins.__import__ = builtins.__import__, self._packages.note_import
+        try:
+            return self._packages.execute(load, spec)
+        finally:
+            builtins.__import__ = replaced
 
-    def reset(self, scripts: type) -> None:
-        """Unload the user's modules that scripts have imported so far.  `scripts` is the base class of their scenarios."""
-        self._scripts = (scripts,)
-        if self not in sys.meta_path:
-            sys.meta_path.insert(0, self)
-        if not self._names:
+    def reset(self) -> None:
+        """Unload the user's modules that scripts have imported so far, and the packages that they have changed."""
+        if self._probe.executed:
+            with as_real_thread(), running.outside():
+                self._packages.named = frozenset(self._probe.conclude())
+        names, self._names = self._names.keys() | self._packages.named, {}
+        if not names:
             return
-        names, self._names = self._names, {}
         packages: dict[str, dict[str, str | None]] = {}
         for name, module in list(sys.modules.items()):
             if (top := name.partition(".")[0]) in names:
                 packages.setdefault(top, {})[name] = getattr(module, "__dict__", {}).get("__file__")
-        for members in packages.values():
-            files = {name: path for name, path in members.items() if path is not None}
-            if files and all(path.endswith(".py") and is_user_module(name, path) for name, path in files.items()):  # no compiled code
+        for package, members in packages.items():
+            if package in self._packages.named or _is_users_python(members):
                 for name in members:
                     del sys.modules[name]
+
+
+def _is_users_python(members: dict[str, str | None]) -> bool:
+    """Return True if all files of a package's modules are the user's, and none is compiled."""
+    files = {name: path for name, path in members.items() if path is not None}
+    return bool(files) and all(path.endswith(".py") and is_user_module(name, path) for name, path in files.items())
 
 
 script_imports = _ScriptImports()

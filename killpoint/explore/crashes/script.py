@@ -1,6 +1,6 @@
 """Wrap a plain script as a scenario.  The script's `main` is crashed at some point, and its `check` then inspects the files.
 
-Each start of the host executes the script again and reloads the user's modules that it imports, as a new process would.  The lines that
+Each start of the host executes the script again and reloads its modules (`imports.py`), as a new process would.  The lines that
 `main` printed count as acknowledgements.  `check` receives them if it takes an argument.
 """
 
@@ -122,6 +122,9 @@ class _ScriptHooks(ScenarioHooks[Script]):
     def script_source(self) -> str:
         return self.scenario.source
 
+    def find_import_hook(self) -> Callable[[Callable[[Any], Any], Any], Any]:
+        return script_imports.execute
+
     def definition(self) -> tuple[str, str]:
         return self.scenario.file, ",".join(self.scenario.functions)
 
@@ -177,7 +180,7 @@ def _make_script_class(path: str, source: str, functions: tuple[str, str]) -> ty
 
     def begin(host: SimHost, function: str) -> Callable[..., object]:
         """Execute the script, as a new process would, and return one of its functions."""
-        script_imports.reset(Script)
+        script_imports.reset()
         host.world.drive.renew_streams()
         found: Callable[..., object] = getattr(script.execute(), function)
         return found

@@ -129,6 +129,45 @@ def test_check_does_not_see_what_main_left_in_a_module_of_the_user(written: Writ
         sys.modules.pop("cached_store", None)
 
 
+REGISTRY = "names = set()\ndef register(name):\n    assert name not in names\n    names.add(name)\n"
+SAVES = """
+def main():
+    with open("data.tmp", "w") as file:
+        file.write("whole")
+        file.flush()
+        {sync}
+    os.replace("data.tmp", "data")
+TEXT = "whole"
+"""
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize("is_synced", [True, False])
+@pytest.mark.parametrize(
+    "start",
+    [
+        "import {0}_registry; {0}_registry.register('saves')",
+        "import {0}_plugin; {0}_plugin.options.append(1); assert {0}_plugin.options == [1]",
+        "import {0}_registry, {0}_plugin; {0}_plugin.options.append(1)",
+    ],
+    ids=["registers", "plugin", "both"],
+)
+def test_each_start_finds_an_installed_package_as_its_import_left_it(written, monkeypatch, request, start, is_synced):
+    name = f"{request.node.callspec.id}".replace("-", "_")
+    site = Path("site-packages").resolve()
+    site.mkdir()
+    (site / f"{name}_registry.py").write_text(REGISTRY)
+    (site / f"{name}_plugin.py").write_text(f"import {name}_registry\n{name}_registry.register('plugin')\noptions = []\n")
+    (site / f"{name}_constant.py").write_text("VALUE = 1\n")
+    monkeypatch.syspath_prepend(str(site))
+    body = SAVES.format(sync="os.fsync(file.fileno())" if is_synced else "pass")
+    script = written("registers", f"{HEAD}import {name}_constant\n{start.format(name)}\n{body}{WHOLE}")
+    assert run(workload(script, 0), script).failure is None
+    constant = sys.modules[f"{name}_constant"]
+    assert bool(failed(surveyed(script, 0))) is not is_synced
+    assert sys.modules[f"{name}_constant"] is constant
+
+
 def test_a_run_in_which_the_crash_never_comes_is_not_valid(written: Written) -> None:
     script = written("short", f"{HEAD}def main(): pass\ndef check(): pass\n")
     calls = workload(script, 0)
