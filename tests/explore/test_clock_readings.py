@@ -3,6 +3,7 @@
 import time
 from datetime import UTC, datetime
 from functools import partial
+from types import SimpleNamespace
 
 import pytest
 
@@ -62,3 +63,18 @@ def test_a_reading_without_a_variable_is_found(monkeypatch):
     [doubt] = find_clock_doubts(declare(partial(lambda due: datetime.now(UTC) > due, datetime.now(UTC))))
     assert doubt.severity is Severity.WARNING
     assert not find_clock_doubts(declare(partial(str, datetime.now(UTC))))
+
+
+@pytest.mark.parametrize(("attribute", "severities"), [("created", [Severity.ADVICE]), ("_created", [])])
+def test_a_harmless_reading_in_a_private_attribute_gets_no_advice(monkeypatch, attribute, severities):
+    monkeypatch.delitem(globals(), "LOADED_AT")
+    monkeypatch.setitem(globals(), "METER", SimpleNamespace(**{attribute: time.time()}))
+    assert [doubt.severity for doubt in find_clock_doubts(declare(int))] == severities
+
+
+def test_a_reading_in_a_private_attribute_warns_if_it_changes_a_run(monkeypatch):
+    meter = SimpleNamespace(_created=time.time())
+    monkeypatch.delitem(globals(), "LOADED_AT")
+    monkeypatch.setitem(globals(), "METER", meter)
+    [doubt] = find_clock_doubts(declare(lambda: time.time() > meter._created))
+    assert doubt.severity is Severity.WARNING
