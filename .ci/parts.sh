@@ -2,17 +2,17 @@
 
 # Each of these folders of tests/ has its own pytest process, and `tests-other` has the rest.  A hyphen stands for a slash.
 # The simulator searches the loaded modules and objects, so one process with all tests would be slower.
-test_folders=(sim explore model project sim-processes cli testing sim-servers pytest_plugin report properties)
+test_folders=(sim-servers explore sim model project cli testing sim-processes pytest_plugin report properties)
 
 # Two workers take these parts in order.  The tests come after `readme`, whose tests they leave out, and the long ones come first.
-one_core_parts=(readme static notebooks search distribution manual tests-other "${test_folders[@]/#/tests-}")
+one_core_parts=(readme static notebooks search distribution manual ${NIGHTLY:+lowest mistakes} tests-other "${test_folders[@]/#/tests-}")
 # These parts run first and alone, because a busy core makes their tests late.
 two_core_parts=(real-time)
 
 usual='not nightly'
 if [ -n "${NIGHTLY:-}" ]; then
     usual='slow or not slow'
-    one_core_parts+=(lowest trio sanitizers mistakes arm)
+    one_core_parts+=(sanitizers arm trio)
 fi
 parts=("${one_core_parts[@]}" "${two_core_parts[@]}")
 
@@ -144,7 +144,7 @@ check_lowest() {
     need tools
     python3 .ci/lowest.py "$sim_extras" >"$scratch/lowest.txt"
     make_environment lowest "$scratch/tools/bin/python3" -e ".[$sim_extras]" trustme --constraint "$scratch/lowest.txt"
-    resumed "$pytest" -q -m '(medium and not nightly) or not slow' tests/sim --ignore=tests/sim/{processes,servers}
+    resumed "$pytest" -q -m 'not slow' tests/sim --ignore=tests/sim/{processes,servers}
     # A test of the simulator leaves a real thread behind, with which a search would refuse its workers.
     resumed "$pytest" -q -m '(medium and not nightly) or not slow' tests/testing tests/pytest_plugin
     # The fingerprints of Statehouse differ with its own oldest dependencies.
