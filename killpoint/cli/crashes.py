@@ -396,7 +396,7 @@ class _Sweep:
             if (path := self._unshrunk.get(violation.crashes)) is not None:
                 lines += ["", f"{clean(violation.property, 100)} fails: {clean(violation.reason, 1000)}."]
                 lines += ["Confirmed in a fresh process.  Not shrunk: runs in one process differ, probably through state in a module."]
-                lines += ["If a script changes a package that cannot be imported again, add the line `process = True`."]
+                lines += ["If a script changes the state of a package with C code, add the line `process = True`."]
                 lines += command_lines(path)
         lines += self._describe_drafts()
         if self._unsaved:

@@ -25,7 +25,8 @@ class _ScriptImports:
     def __init__(self) -> None:
         self._names: dict[str, None] = {}
         self._probe = Probe(frozenset())
-        self._packages = self._probe.start(frozenset())
+        self._start = self._probe.start(frozenset())
+        """One for all starts, because the unchanged packages stay loaded.  It does not watch those in `named` again."""
 
     @part_of_importlib
     def execute(self, load: Callable[[Any], Any], spec: Any) -> Any:
@@ -34,18 +35,17 @@ class _ScriptImports:
             return load(spec)
         if "." not in spec.name:
             self._names[spec.name] = None
-        replaced, builtins.__import__ = builtins.__import__, self._packages.note_import
+        replaced, builtins.__import__ = builtins.__import__, self._start.note_import
         try:
-            return self._packages.execute(load, spec)
+            return self._start.execute(load, spec)
         finally:
             builtins.__import__ = replaced
 
     def reset(self) -> None:
         """Unload the user's modules that scripts have imported so far, and the packages that they have changed."""
         if self._probe.executed:
-            with as_real_thread(), running.outside():
-                self._packages.named = frozenset(self._probe.conclude())
-        names, self._names = self._names.keys() | self._packages.named, {}
+            self._start.named = self._find_changed_packages()
+        names, self._names = self._names.keys() | self._start.named, {}
         if not names:
             return
         packages: dict[str, dict[str, str | None]] = {}
@@ -53,9 +53,16 @@ class _ScriptImports:
             if (top := name.partition(".")[0]) in names:
                 packages.setdefault(top, {})[name] = getattr(module, "__dict__", {}).get("__file__")
         for package, members in packages.items():
-            if package in self._packages.named or _is_users_python(members):
+            if package in self._start.named or _is_users_python(members):
                 for name in members:
                     del sys.modules[name]
+
+    def _find_changed_packages(self) -> frozenset[str]:
+        with as_real_thread(), running.outside():
+            self._start.note_changes()
+            for module in sorted(self._probe.renewed):  # only an app gets new values for the globals that a fork hook resets
+                self._probe.stateful[module.partition(".")[0]] = module
+            return frozenset(self._probe.conclude())
 
 
 def _is_users_python(members: dict[str, str | None]) -> bool:

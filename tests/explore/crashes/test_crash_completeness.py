@@ -130,6 +130,7 @@ def test_check_does_not_see_what_main_left_in_a_module_of_the_user(written: Writ
 
 
 REGISTRY = "names = set()\ndef register(name):\n    assert name not in names\n    names.add(name)\n"
+POOL = "import os\nidle = []\ndef reset():\n    global idle\n    idle = []\nos.register_at_fork(after_in_child=reset)\n"
 SAVES = """
 def main():
     with open("data.tmp", "w") as file:
@@ -149,8 +150,9 @@ TEXT = "whole"
         "import {0}_registry; {0}_registry.register('saves')",
         "import {0}_plugin; {0}_plugin.options.append(1); assert {0}_plugin.options == [1]",
         "import {0}_registry, {0}_plugin; {0}_plugin.options.append(1)",
+        "import {0}_pool; assert not {0}_pool.idle; {0}_pool.idle.append(1)",
     ],
-    ids=["registers", "plugin", "both"],
+    ids=["registers", "plugin", "both", "fork_hook"],
 )
 def test_each_start_finds_an_installed_package_as_its_import_left_it(written, monkeypatch, request, start, is_synced):
     name = f"{request.node.callspec.id}".replace("-", "_")
@@ -158,6 +160,7 @@ def test_each_start_finds_an_installed_package_as_its_import_left_it(written, mo
     site.mkdir()
     (site / f"{name}_registry.py").write_text(REGISTRY)
     (site / f"{name}_plugin.py").write_text(f"import {name}_registry\n{name}_registry.register('plugin')\noptions = []\n")
+    (site / f"{name}_pool.py").write_text(POOL)
     (site / f"{name}_constant.py").write_text("VALUE = 1\n")
     monkeypatch.syspath_prepend(str(site))
     body = SAVES.format(sync="os.fsync(file.fileno())" if is_synced else "pass")
