@@ -236,7 +236,7 @@ def test_the_rule_of_a_machine_judges_the_replay():
             assert self.cluster.call("read"), "forgotten"
 
     with pytest.raises(AssertionError, match="forgotten"):
-        run_state_machine_as_test(Remembers, settings=settings(max_examples=3, stateful_step_count=2, database=None))
+        run_state_machine_as_test(Remembers, settings=settings(max_examples=3, stateful_step_count=2, database=None, derandomize=True))
 
 
 # -- harmless state -----------------------------------------------------------------------------------
