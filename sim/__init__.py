@@ -23,7 +23,7 @@ Other packages import only the following modules, and from each only the names t
   `scenario.models`, `scenario.operations`, `scenario.replicas`.
 - To choose the arguments of its calls: `scenario.argument_pools`, `scenario.keys`, `scenario.nested_values`, `scenario.placeholders`,
   `scenario.unique_values`, `workload.shared_arguments`, `base.hypothesis_generator`, `scenario.earlier_results`, `scenario.arguments`.
-- To prepare its apps: `apps.app_hosts`, `apps.reloading`, `apps.shared_state`, `trials.learning`, `trials.measurements`.
+- To prepare its apps: `apps.app_hosts`, `apps.probe`, `apps.reloading`, `apps.shared_state`, `trials.learning`, `trials.measurements`.
 - To run a script as a process host: `apps.command`, `apps.process_app`, `processes.engine`, `processes.folders`, `processes.instance`,
   `processes.guest.killpoint_script`.
 - To describe a run: `schedule`, `base.budgets`, `base.disk_points`, `noise`, `record`, `recording`, `recording.trace`, `codec`,

@@ -13,7 +13,7 @@ from typing import Any
 from ...sim.apps.probe import Probe
 from ...sim.base.frames import part_of_importlib
 from ...sim.interpose import current as running
-from ...sim.threaded.context import as_real_thread
+from ...sim.threaded import as_real_thread
 from ..support.sources import is_user_module
 
 __all__ = ["script_imports"]
