@@ -29,7 +29,7 @@ _SHOWN_FILES = 20
 _SYSTEM = ("/etc/", "/usr/", "/lib/", "/bin/", "/sbin/", "/proc/", "/sys/", "/dev/", "/run/", "/var/run/")
 
 _FILE_REMEDIES = {
-    Handling.HIDDEN: "To provide one, give it in `files` of killpoint.app",
+    Handling.HIDDEN: "To provide one, let the host write it, or give it in `files` of killpoint.app",
     Handling.OUTSIDE: "To provide one, move it into the project, or create it in a function-scoped fixture",
 }
 

@@ -25,6 +25,7 @@ from ...properties.verdict import Monitor, Property, Status, Verdict
 from ...sim import faults
 from ...sim.base.exit_status import is_success
 from ...sim.base.frames import innermost_user_frame
+from ...sim.interpose.filesystem.host_files import files_of
 from ...sim.scenario import Scenario, ScenarioHooks
 from ...sim.schedule import Schedule
 from ...sim.threaded import calling_thread
@@ -182,6 +183,7 @@ def _make_script_class(path: str, source: str, functions: tuple[str, str]) -> ty
         """Execute the script, as a new process would, and return one of its functions."""
         script_imports.reset()
         host.world.drive.renew_streams()
+        files_of(host._machine).show_empty_folder(str(script.file.parent))
         found: Callable[..., object] = getattr(script.execute(), function)
         return found
 

@@ -69,6 +69,7 @@ class HostFiles:
         """The state of the `sqlite3` module, from the first connection on."""
         self.project: ProjectFiles | None = None
         """The real files that the process sees."""
+        self._empty_folders: ProjectFiles | None = None
         self.is_app = False
         """Whether the process is a `killpoint.app`, which has its own arguments and environment."""
         self._lowest = FIRST_DESCRIPTOR + 1
@@ -87,6 +88,11 @@ class HostFiles:
         """Let the process see all real files of the folders that the caller adds to the result."""
         self.project = ProjectFiles(hide=None)
         return self.project
+
+    def show_empty_folder(self, folder: str) -> None:
+        """Let absolute paths lead to a real folder and to those above it, without their content."""
+        self._empty_folders = ProjectFiles(hide=("*",))
+        self._empty_folders.add(folder)
 
     def at_once(self, operation: str, path: str, data: bytes = b"", offset: int = 0, file: Inode | None = None) -> int:
         """Cross the boundary of a disk operation; see `SimDisk.at_once`."""
@@ -174,6 +180,8 @@ class HostFiles:
             fail(errno.ENOTDIR, path)
         if self.project is not None and not start.generated:
             mirror_project(self.machine, self.project, start, text, copy=copy, is_new=is_new)
+        elif self._empty_folders is not None and copy and text.startswith("/"):  # reading the code leaves the disk as it is
+            mirror_project(self.machine, self._empty_folders, start, text, copy=False, is_new=is_new)
         try:
             return locate(self.image.root, start, text, follow=follow, creating=creating)
         except OSError as error:

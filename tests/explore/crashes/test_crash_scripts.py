@@ -1,5 +1,7 @@
 """Crash sweeps of plain scripts: printed lines count as acknowledgements, and only files survive a crash."""
 
+from pathlib import Path
+
 import pytest
 from crash_runs import JOURNAL, Written, failed, surveyed
 
@@ -63,3 +65,39 @@ def test_only_a_file_with_both_functions_is_a_script(written: Written) -> None:
     assert find_scenario("journal.py:main") is find_scenario("journal.py")
     with pytest.raises(UnknownScenarioError, match=r"does not define the functions main\(\) and check\(\)"):
         written("half", "def main(): pass\n")
+
+
+BESIDE = """
+import os
+from pathlib import Path
+import dotenv
+dotenv.load_dotenv()
+folder = Path(__file__).resolve(strict=True).parent
+def main():
+    assert os.listdir(folder) == []
+    with open(folder / "state", "w") as file:
+        file.write("saved")
+        file.flush()
+        os.fsync(file.fileno())
+    os.fsync(os.open(folder, os.O_RDONLY))
+    print("saved")
+def check(printed):
+    assert not printed or (folder / "state").read_text() == "saved"
+"""
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize(("sync", "failures"), [("os.fsync(os.open", set()), ("os.close(os.open", {"check"})])
+def test_the_folder_of_a_script_is_empty_and_durable(written: Written, tmp_path: Path, sync: str, failures: set[str]) -> None:
+    pytest.importorskip("dotenv")
+    (tmp_path / "state").write_text("from a real run")
+    assert failed(surveyed(written("beside", BESIDE.replace("os.fsync(os.open", sync)), 0)) == failures
+    assert (tmp_path / "state").read_text() == "from a real run"
+
+
+def test_a_relative_path_does_not_lead_to_the_folder_of_a_script(written: Written, tmp_path: Path) -> None:
+    folder = tmp_path.relative_to("/")
+    script = written("relative", f"import os\ndef main(): os.makedirs('{folder}')\ndef check(): return 'made'\n")
+    failure = run(workload(script, 0), script).failure
+    assert failure is not None
+    assert failure.reason == "made"
